@@ -31,6 +31,7 @@ describe("a service that is read and written back", () => {
     "stated defaults": stored({
       UpdateConfig: { Order: "stop-first", FailureAction: "pause", Monitor: 5e9 },
     }),
+    "exposed ports": { ...stored(), exposed: { tcpPorts: [50_051] } },
     "a task that may end": { ...stored(), mayEnd: true },
   };
   for (const [title, existing] of Object.entries(specs))

@@ -28,6 +28,7 @@ export function effectiveSpec(spec: ServiceSpec, image: ImageSpec, wanted: Servi
   }));
   return ServiceSpec.fromPartial({
     ...spec,
+    exposed: undefined,
     endpoint: { ports: [...new Map(ports.map((port) => [JSON.stringify(port), port])).values()] },
     task: {
       ...spec.task,

@@ -14,6 +14,7 @@ export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: exis
   const [container, before] = [spec.task?.container, existing?.task?.container];
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
   dropShownDefaults(spec, body, existing);
+  if (existing.exposed) spec.exposed = existing.exposed;
   if (container && before) keepOwnContainerFields(container, sent, before);
   if (factsIn(existing?.labels).isImpliedJob) keepJob(spec, existing);
   // a restart policy from the client overrides it

@@ -71,6 +71,7 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
     emptySections: true,
     imageByTag: true,
     mayEnd: true,
+    exposed: true,
     rolledBackFrom: true,
     labels: (labels) => unlistedLabels(scope, Object.fromEntries(Object.entries(labels).filter(isNew))),
     task: (task) => unlistedInTask(scope, task),

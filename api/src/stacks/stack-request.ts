@@ -1,6 +1,7 @@
 import { append, CreelError, messageOf } from "@creel/shared";
 import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
-import { MAX_IGNORED } from "@creel/shared/api/stacks";
+import { MAX_EXPOSED_PORTS, MAX_IGNORED } from "@creel/shared/api/stacks";
+import { EXPOSED_PORTS, isEnabled } from "@creel/shared/features";
 import type { NetworkSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   StackContent,
@@ -93,6 +94,10 @@ async function readService(
 ): Promise<Omit<StackService, "envValues" | "ignored">> {
   const spec = fromServiceBody(body.Spec);
   if (body.MayEnd) spec.mayEnd = true;
+  if (body.ExposedPorts?.length && isEnabled(EXPOSED_PORTS, view))
+    spec.exposed = {
+      tcpPorts: [...new Set(body.ExposedPorts.slice(0, MAX_EXPOSED_PORTS))].sort((a, b) => a - b),
+    };
   const container = spec.task.container;
   const auth = readRegistryAuth(body.RegistryAuth ?? undefined);
   container.registryAuth = auth;

@@ -452,3 +452,11 @@ describe("an invalid compose file", () => {
     );
   });
 });
+
+describe("the key expose", () => {
+  it("gives the deployment its TCP ports", () => {
+    const stack = loadOne(service('expose: [50051, 53/udp, 90-92/tcp, "0", x]'));
+    const [web] = deployedServices(stackSpecs("s", stack), stack, ["web"], new Map(), new Values("s"));
+    assert.deepEqual(web?.ExposedPorts, [50_051, 90, 91, 92]);
+  });
+});

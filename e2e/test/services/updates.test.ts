@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { TaskView } from "../../../tools/src/demo/service.ts";
-import { docker } from "../../src/clients/cli.ts";
+import { creel, docker } from "../../src/clients/cli.ts";
 import { nodesBy, note, runningTasks, Traffic } from "../../src/faults/faults.ts";
 import { loadTestImages } from "../../src/images/images.ts";
 import { audit } from "../../src/inspect/audit.ts";
@@ -253,6 +256,107 @@ describe("updates", () => {
       await until("the pause", async () => (await inspect("stays")).UpdateStatus?.State === "paused");
       assert.deepEqual(await ids("stays"), before);
     });
+
+    it("keep a host port open if the image is not available, and hand it over otherwise", async () => {
+      const options = [
+        "--publish",
+        "mode=host,published=8090,target=8080",
+        "--constraint",
+        "node.hostname==node1",
+      ];
+      await cli().ok(
+        "service",
+        "create",
+        "-q",
+        "--name",
+        "port",
+        "--update-monitor",
+        "200ms",
+        ...options,
+        "whoami",
+      );
+      const respond = async () => (await fetch(`http://${hosts()[0]?.address}:8090/`)).status;
+      const before = await ids("port");
+      await cli().ok("service", "update", "-d", "--no-resolve-image", "--image", "no-such-image:1", "port");
+      await until("the pause", async () => (await inspect("port")).UpdateStatus?.State === "paused");
+      assert.deepEqual([await ids("port"), await respond()], [before, 200]);
+      await cli().ok("service", "update", "-q", "--image", "whoami", "--env-add", "A=1", "port");
+      assert.notDeepEqual(await ids("port"), before);
+      assert.equal(await respond(), 200);
+    });
+
+    it("are rolled back if the only replica cannot start", async () => {
+      await create("single", "--replicas", "1");
+      await cli().fails("service", "update", "-q", "--user", "nosuch", "single");
+      await until(
+        "the rollback",
+        async () => (await inspect("single")).UpdateStatus?.State === "rollback_completed",
+      );
+      assert.equal((await ids("single")).length, 1);
+    });
     after(() => removeAll(fixture.lab, "service"));
+  });
+
+  describe("of a compose project", () => {
+    const directory = mkdtempSync(join(tmpdir(), "creel-updates-"));
+    function up(name: string, service: object): Promise<string> {
+      const file = join(directory, "compose.yaml");
+      writeFileSync(file, JSON.stringify({ services: { web: { stop_grace_period: "1s", ...service } } }));
+      return creel(fixture.lab).ok("up", "-p", name, "-f", file, "--wait", "--yes", "--probation", "0s");
+    }
+    afterEach(async () => {
+      for (const name of (await cli().ok("stack", "ls", "--format", "{{.Name}}")).split("\n"))
+        await creel(fixture.lab).ok("stack", "rm", name);
+    });
+    after(() => rmSync(directory, { recursive: true }));
+
+    it("replace no task and change no policy if a client only scales it", async () => {
+      const web = {
+        image: "whoami",
+        deploy: { restart_policy: { delay: "10s" }, update_config: { delay: "1s" } },
+      };
+      await up("scaled", web);
+      const before = await ids("scaled_web");
+      await creel(fixture.lab).ok("service", "scale", "scaled_web=2");
+      await cli().ok("service", "update", "-d", "--replicas", "1", "scaled_web");
+      await until("one replica", async () => (await ids("scaled_web")).length === 1);
+      assert.match(await up("scaled", web), /Nothing to change/);
+      assert.deepEqual(await ids("scaled_web"), before);
+    });
+
+    it("spread the replicas of a site that a drain has gathered, and a scale-down keeps the lowest numbers", async () => {
+      const site = (version: number, replicas: number) =>
+        up("site", { image: "whoami", ports: ["8091:8080"], environment: { version }, deploy: { replicas } });
+      const running = () => runningTasks(fixture.lab, "node1", "site_web");
+      const risks = async () => (await creel(fixture.lab).run(["status"])).stdout;
+      for (const node of ["node2", "node3"])
+        await cli().ok("node", "update", "--availability", "drain", node);
+      await site(1, 3);
+      await activateNodes(fixture.lab);
+      await until("the risk", async () => /all replicas run on one node/.test(await risks()));
+      await site(2, 3);
+      assert.equal(new Set((await running()).map(({ NodeID }) => NodeID)).size, 3);
+      await site(2, 2);
+      assert.deepEqual((await running()).map(({ Slot }) => Slot).sort(), [1, 2]);
+    });
+
+    it("wait for a port in expose, whatever its number", async () => {
+      const api = (delay: number) =>
+        up("api", {
+          image: "busybox",
+          expose: [50_051],
+          command: ["sh", "-c", `sleep ${delay}; exec httpd -f -p 50051`],
+        });
+      await api(0);
+      await api(8);
+      const sockets = await creel(fixture.lab).ok(
+        "exec",
+        "api_web.1",
+        "cat",
+        "/proc/net/tcp",
+        "/proc/net/tcp6",
+      );
+      assert.match(sockets, /:C383 /, "50051 in hexadecimal");
+    });
   });
 });

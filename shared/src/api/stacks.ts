@@ -8,6 +8,8 @@ import { ServiceSpecSchema } from "./service-spec.ts";
 import type { PolicyFact } from "./services.ts";
 import { RecordSchema, type ScopedObject, type StackMemory, StackTargetSchema } from "./stack-records.ts";
 
+/** Further exposed ports of a service are ignored. */
+export const MAX_EXPOSED_PORTS = 256;
 /** How many ignored settings of a service are stored, and the length of each. */
 export const MAX_IGNORED = { count: 20, length: 500 };
 
@@ -45,6 +47,8 @@ const StackServiceSchema = Type.Object({
   MayKeepRunning: Flag,
   /** A task that exits with code 0 counts as done, although the service has no restart policy. */
   MayEnd: Flag,
+  /** The TCP ports in `expose`. A replacement is not ready until it listens on those that its predecessor served. */
+  ExposedPorts: maybe(Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }))),
   /** The settings that the client has left out of `Spec`, each with the cause. They become risks in the status. */
   Ignored: maybe(Type.Array(Type.String({ maxLength: MAX_IGNORED.length }))),
 });

@@ -31,6 +31,9 @@ export const NODE_LABEL_TEMPLATES: Feature = {
 /** The request `RestartReplica`. */
 export const REPLICA_RESTARTS: Feature = { what: "restarting one replica", level: 7 };
 
+/** `ServiceSpec.exposed` */
+export const EXPOSED_PORTS: Feature = { what: "waiting for exposed ports", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

@@ -19,6 +19,7 @@ const KEYS: Record<string, string> = {
   "Mode.Replicated": "deploy.replicas",
   Mode: "deploy.mode",
   MayEnd: "restart",
+  Exposed: "expose",
   "EndpointSpec.Mode": "deploy.endpoint_mode",
   "TaskTemplate.RestartPolicy.Condition": "restart",
   "TaskTemplate.Placement.Platforms": "platform",

@@ -1,5 +1,5 @@
 import type { DeployBody, StackService } from "@creel/shared/api/stacks";
-import { MAX_IGNORED } from "@creel/shared/api/stacks";
+import { MAX_EXPOSED_PORTS, MAX_IGNORED } from "@creel/shared/api/stacks";
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import type { Role } from "@creel/shared/policy";
@@ -67,8 +67,19 @@ export function deployedServices(
         .map(([, text]) => text.slice(0, MAX_IGNORED.length)),
       MayKeepRunning: isJob && role.isGuess,
       MayEnd: role.mayEnd && !service.restart && !service.deploy?.restart_policy,
+      ExposedPorts: isJob ? undefined : exposedPorts(service),
     };
   });
+}
+
+/** The TCP ports in `expose`, whose entries are `PORT[-PORT][/PROTOCOL]`. Those beyond the API's limit are left out. */
+function exposedPorts({ expose = [] }: Service): number[] | undefined {
+  const ports = expose.flatMap((entry) => {
+    const [, first = 0, last = first] = /^(\d+)(?:-(\d+))?(?:\/tcp)?$/i.exec(entry) ?? [];
+    const length = Math.min(Number(last) - Number(first) + 1, MAX_EXPOSED_PORTS);
+    return Array.from({ length }, (_, i) => Number(first) + i).filter((port) => port > 0 && port <= 65_535);
+  });
+  return ports.length > 0 ? ports.slice(0, MAX_EXPOSED_PORTS) : undefined;
 }
 
 /** Whether updates default to start-first: true for servers without an `image` (built only) that use no exclusive resource. */

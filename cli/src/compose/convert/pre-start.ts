@@ -16,7 +16,15 @@ export type PreStartJob = DeployedService & { ownImage: string | undefined };
 export function takePreStartJobs(service: DeployedService, model: Model, stack: string): PreStartJob[] {
   return (model.services[service.key]!.pre_start ?? []).map((hook, i) => {
     const Spec = jobSpec(clusterName(stack, `${service.key}-pre-start-${i + 1}`), service.Spec, hook);
-    const job = { ...service, Spec, MayKeepRunning: false, MayEnd: false, Ignored: [], ownImage: hook.image };
+    const job = {
+      ...service,
+      Spec,
+      MayKeepRunning: false,
+      MayEnd: false,
+      ExposedPorts: undefined,
+      Ignored: [],
+      ownImage: hook.image,
+    };
     service.DependsOn = [
       ...(service.DependsOn ?? []),
       { Service: Spec.Name, Condition: "completed", Restart: true },

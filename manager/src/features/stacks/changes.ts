@@ -146,7 +146,7 @@ function originOf(
 const replacesTasks = (differences: string[]): boolean =>
   differences.some(
     (field) =>
-      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.(Placement|RestartPolicy))\b/.test(
+      !/^(Labels|MayEnd|Exposed|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.(Placement|RestartPolicy))\b/.test(
         field,
       ),
   );
@@ -185,7 +185,7 @@ function stepOf(
     const { restart } = current.spec.task;
     const hasRunOnce = restart !== undefined && restart.condition !== "any";
     const isSameWork = differences.every((field) =>
-      /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field),
+      /^(Mode|Exposed|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field),
     );
     const isDone = hasRunOnce && isSameWork && rerunReasons.length === 0;
     if (wantsJob && !scheduled && isDone) return { step: { ...step, changes: false } };

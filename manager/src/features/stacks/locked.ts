@@ -5,6 +5,9 @@ import { specDifferences } from "@creel/shared/spec-differences";
 import type { StoreView } from "../../state/store/mod.ts";
 import { targetOf } from "./target.ts";
 
+/** An unchanged file can differ in its exposed ports, which are stored only once the cluster's version allows it. */
+const isHint = (field: string): boolean => field.startsWith("Exposed");
+
 /**
  * Returns the services that the caller may not modify, which the deployment must skip. Each must match either its running spec
  * or its spec in the last deployment. Otherwise throws `not_allowed`.
@@ -22,9 +25,9 @@ export function unchangedLocked(
     const [wanted, before] = [specOf(content.services, name), specOf(last.services, name)];
     const current = view.serviceByName(name);
     if (wanted && current?.spec?.task) {
-      if (before && specDifferences(wanted, before).length === 0) return name;
+      if (before && specDifferences(wanted, before).every(isHint)) return name;
       const { differences } = targetOf(view, wanted, current);
-      if (differences.length === 0) return name;
+      if (differences.every(isHint)) return name;
     }
     throw CreelError.withText("not_allowed", refusal);
   });

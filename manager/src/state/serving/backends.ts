@@ -13,9 +13,8 @@ import type { PortConfig, Service } from "@creel/shared/gen/cluster/v1/objects.t
 import { policyOf } from "@creel/shared/policy";
 import { defaultPort, type PortCondition, portCondition } from "@creel/shared/port-condition";
 import type { TaskRecord } from "../store/mod.ts";
+import { fixedPorts } from "./ports.ts";
 
-/** The start of Linux's default ephemeral port range. */
-const FIRST_EPHEMERAL_PORT = 32_768;
 const ROUTE = "route ";
 
 /** Tasks of one version with the same listeners. They get the same connections, so a port is decided once for all of them. */
@@ -38,14 +37,16 @@ export class ServiceBackends {
   /** The backends of ports about which nothing is known. */
   readonly general: Cohort[];
   readonly #cohorts: Cohort[];
+  readonly #service: Service;
 
   /** `candidates` are the tasks that may get traffic. */
   constructor(service: Service, candidates: TaskRecord[]) {
     const cohorts = cohortsOf(service, candidates);
-    const listens = (cohort: Cohort): boolean => fixedPorts(cohort, "open").length > 0;
+    const listens = (cohort: Cohort): boolean => fixedPorts(service, cohort.observed).length > 0;
     // with DNS round robin, replicas may look each other up before they listen
     const prefersListening = service.spec.endpoint?.mode !== "dnsrr" && cohorts.some(listens);
     this.#cohorts = cohorts;
+    this.#service = service;
     this.general = cohorts.filter(
       ({ observed }) => !prefersListening || observed.listeners?.open.length !== 0,
     );
@@ -75,7 +76,7 @@ export class ServiceBackends {
         .values()
         .filter(({ isTcp }) => isTcp)
         .map(({ port }) => port || defaultPort(cohort.observed)),
-      ...fixedPorts(cohort, "stopped"),
+      ...this.#stoppedPorts(cohort),
     ]);
     const backends = new Map<number, Cohort[]>();
     for (const port of new Set(known)) {
@@ -95,6 +96,10 @@ export class ServiceBackends {
     return this.#servingAll((key) => key.startsWith(ROUTE));
   }
 
+  #stoppedPorts({ observed }: Cohort): number[] {
+    return fixedPorts(this.#service, observed, "stopped");
+  }
+
   #servingAll(isWanted: (key: string) => boolean): Cohort[] {
     if (this.general.length < 2) return this.general;
     const complete = this.general.filter((cohort) => !this.#lacksPort(cohort, isWanted));
@@ -105,7 +110,7 @@ export class ServiceBackends {
   #lacksPort(cohort: Cohort, isWanted: (key: string) => boolean): boolean {
     const own = [...cohort.targets].filter(([key, { isTcp }]) => isTcp && isWanted(key));
     if (own.length === 0)
-      return fixedPorts(cohort, "stopped").some((port) => this.#cohorts.some((each) => mayServe(each, port)));
+      return this.#stoppedPorts(cohort).some((port) => this.#cohorts.some((each) => mayServe(each, port)));
     const servesAny = own.some(([, { port }]) => mayServe(cohort, port));
     return own.some(([key, { port }]) => {
       if (mayServe(cohort, port)) return false;
@@ -161,13 +166,6 @@ function withTargets(
     if (target !== undefined) targets.set(cohort, target);
   }
   return targets;
-}
-
-/** The ports in this state that the program chose, as opposed to ephemeral ones from the kernel. */
-function fixedPorts({ observed: { listeners } }: Cohort, state: "open" | "stopped"): number[] {
-  return (
-    listeners?.[state].filter((port) => port < FIRST_EPHEMERAL_PORT || listeners.exposed.includes(port)) ?? []
-  );
 }
 
 /** Identifies a published port across versions. */

@@ -1,7 +1,7 @@
 // Derives port failures from tasks' port conditions. See shared/src/services/port-condition.ts.
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
-import { portCondition } from "@creel/shared/port-condition";
+import { type ObservedTask, portCondition } from "@creel/shared/port-condition";
 import type { TaskRecord } from "../store/mod.ts";
 
 /** The start of Linux's default ephemeral port range. */
@@ -24,12 +24,12 @@ export function mayServePort(task: TaskRecord, port: number): boolean {
  * Whether the task has ever listened. If the service or its image declares ports, only those count: others may be for metrics
  * or a debugger.
  */
-export function hasListened({ spec }: Service, task: TaskRecord): boolean {
+export function hasListened(service: Service, task: TaskRecord): boolean {
   const { open = [], stopped = [], exposed = [] } = task.listeners ?? {};
-  const targets = [...targetPorts(spec).values()].filter((port) => port !== 0);
-  const named = targets.length > 0 ? targets : exposed;
+  const targets = [...targetPorts(service.spec).values()].filter((port) => port !== 0);
+  const named = targets.length > 0 ? targets : [...exposed, ...exposedPorts(service)];
   return [...open, ...stopped].some((port) =>
-    named.length > 0 ? named.includes(port) : isFixedPort(task, port),
+    named.length > 0 ? named.includes(port) : isFixedPort(service, task, port),
   );
 }
 
@@ -58,12 +58,14 @@ export function findPortFailures(service: Service, tasks: TaskRecord[]): PortFai
     const inUse = targets.filter((port) => replicas.some((task) => hasServed(task, port)));
     const mayUseUdp = policyOf(spec).ports.some(({ protocol }) => !isTcp(protocol));
     const expected = inUse.length > 0 || mayUseUdp ? inUse : targets;
-    const usual = new Set(replicas.flatMap(fixedPorts));
+    const usual = new Set(replicas.flatMap((task) => fixedPorts(service, task)));
     return replicas.flatMap((task): PortFailure[] => {
       const port =
-        targets.length > 0 ? expected.find((each) => !serves(task, each)) : abandonedPort(task, usual);
+        targets.length > 0
+          ? expected.find((each) => !serves(task, each))
+          : abandonedPort(service, task, usual);
       if (port === undefined) return [];
-      return [toPortFailure(task, port, inUse.length > 0 ? usual : new Set())];
+      return [toPortFailure(service, task, port, inUse.length > 0 ? usual : new Set())];
     });
   });
 }
@@ -72,9 +74,14 @@ export function findPortFailures(service: Service, tasks: TaskRecord[]): PortFai
  * `usual` holds the ports of working replicas. A task with only those open may still be starting: a metrics port often opens
  * early.
  */
-function toPortFailure(task: TaskRecord, port: number, usual: ReadonlySet<number>): PortFailure {
+function toPortFailure(
+  service: Service,
+  task: TaskRecord,
+  port: number,
+  usual: ReadonlySet<number>,
+): PortFailure {
   const mayBeStarting =
-    portCondition(task, port) === "closed" && fixedPorts(task).every((each) => usual.has(each));
+    portCondition(task, port) === "closed" && fixedPorts(service, task).every((each) => usual.has(each));
   return { task, port, mayBeStarting };
 }
 
@@ -82,10 +89,10 @@ function toPortFailure(task: TaskRecord, port: number, usual: ReadonlySet<number
  * For a service that declares no port: a port that the task has closed, if it was its last one or other replicas still serve
  * it.
  */
-function abandonedPort(task: TaskRecord, usual: ReadonlySet<number>): number | undefined {
+function abandonedPort(service: Service, task: TaskRecord, usual: ReadonlySet<number>): number | undefined {
   if (task.spec.networks.length === 0) return undefined;
   return task.listeners?.stopped.find(
-    (port) => isFixedPort(task, port) && (usual.has(port) || fixedPorts(task).length === 0),
+    (port) => isFixedPort(service, task, port) && (usual.has(port) || fixedPorts(service, task).length === 0),
   );
 }
 
@@ -99,9 +106,21 @@ const isTcp = (protocol: string | undefined): boolean => (protocol || "tcp") ===
 const serves = (task: TaskRecord, port: number): boolean => portCondition(task, port) === "serving";
 const hasServed = (task: TaskRecord, port: number): boolean =>
   serves(task, port) || portCondition(task, port) === "stopped";
+
+/** The ports in `expose`. */
+export const exposedPorts = ({ spec }: Service): number[] => spec.exposed?.tcpPorts ?? [];
+
 /** Whether the program chose the port number, as opposed to an ephemeral one from the kernel. */
-const isFixedPort = ({ listeners }: TaskRecord, port: number): boolean =>
-  port < FIRST_EPHEMERAL_PORT || (listeners?.exposed.includes(port) ?? false);
-/** The task's open ports, excluding ephemeral ones. */
-export const fixedPorts = (task: TaskRecord): number[] =>
-  task.listeners?.open.filter((port) => isFixedPort(task, port)) ?? [];
+function isFixedPort(service: Service, { listeners }: ObservedTask, port: number): boolean {
+  const named = [listeners?.exposed, exposedPorts(service), service.previousSpec?.exposed?.tcpPorts];
+  return port < FIRST_EPHEMERAL_PORT || named.some((ports) => ports?.includes(port));
+}
+
+/** The task's ports in this state, excluding ephemeral ones. */
+export function fixedPorts(
+  service: Service,
+  task: ObservedTask,
+  state: "open" | "stopped" = "open",
+): number[] {
+  return task.listeners?.[state].filter((port) => isFixedPort(service, task, port)) ?? [];
+}

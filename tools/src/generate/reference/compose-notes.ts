@@ -49,7 +49,7 @@ export const SERVICE_NOTES: Record<string, Note> = {
   device_cgroup_rules: HOST_ACCESS,
   devices: HOST_ACCESS,
   expose:
-    "Opens nothing, since all ports of a task are open on its networks. It is a hint for the service's [role](service-policy.md#role), its [update order](deployments.md#internal-services) and `creel init`.",
+    "Opens nothing, since all ports of a task are open on its networks. A replacement is [awaited](service-lifecycle.md#readiness) until it listens on these ports. They are also a hint for the service's [role](service-policy.md#role), its [update order](deployments.md#internal-services) and `creel init`.",
   external_links: LINKS,
   gpus: DEVICES,
   "gpus.options": DEVICE_OPTIONS,

@@ -301,7 +301,7 @@ function movedPort(view: StoreView, deployment: Deployment, gateway: Service): s
   if (changed.some(({ id }) => id === gateway.id)) return undefined;
   for (const service of changed.filter(({ spec }) => policyOf(spec).checks.length === 0)) {
     const { old, fresh } = readyTasks(view, service);
-    const [task, ports] = [fresh[0], old.flatMap(fixedPorts)];
+    const [task, ports] = [fresh[0], old.flatMap((each) => fixedPorts(service, each))];
     if (task && ports[0] && !ports.some((port) => mayServePort(task, port)))
       return `${service.spec.name} ${conditionText({ task, port: ports[0] })}`;
   }

@@ -1,6 +1,12 @@
 // The ports that a replacement must serve before it is ready. A task without a predecessor needs none.
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { fixedPorts, isDeclaredWorker, mayServePort, targetPorts } from "../../../state/serving/ports.ts";
+import {
+  exposedPorts,
+  fixedPorts,
+  isDeclaredWorker,
+  mayServePort,
+  targetPorts,
+} from "../../../state/serving/ports.ts";
 import { acceptsTraffic, portCondition, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { slotsOf, tasksInSlot } from "../slots.ts";
 
@@ -9,7 +15,7 @@ export interface MissingPorts {
   predecessor: TaskRecord;
   /** A port that is open only on localhost comes first. */
   ports: [number, ...number[]];
-  /** They are published or routed. Otherwise the predecessor merely listened on them, and the task listens on none. */
+  /** They are published or routed. Otherwise they are exposed, or the predecessor merely listened on them and the task listens on none. */
   isDeclared: boolean;
   /** The task serves another of the required ports. */
   isPartial: boolean;
@@ -29,25 +35,29 @@ export function missingPorts(view: StoreView, service: Service, task: TaskRecord
   if (!predecessor || isDeclaredWorker(service)) return undefined;
   const replicas = replicasOf(view, service, predecessor.specVersion);
   const declared = declaredPortsOf(service, replicas);
-  const isDeclared = declared.length > 0;
   // in an active/passive service, only one replica listens
   const isPassive = (port: number): boolean =>
     portCondition(task, port) === "closed" &&
     replicas.some((each) => portCondition(each, port) === "closed") &&
     view.recordsOfService(service.id).some((each) => acceptsTraffic(each) && mayServePort(each, port));
   const isReachable = task.spec.networks.length + targetPorts(service.spec).size > 0;
-  const undeclared = isReachable && fixedPorts(task).length === 0 ? fixedPorts(predecessor) : [];
-  const expected = isDeclared ? declared.filter((port) => !isPassive(port)) : undeclared;
+  const listensNowhere = declared.length === 0 && fixedPorts(service, task).length === 0;
+  const served = isReachable ? fixedPorts(service, predecessor) : [];
+  const required = declared.filter((port) => !isPassive(port));
+  const isDeclared = required.some((port) => !mayServePort(task, port));
+  const isExposed = (port: number): boolean => exposedPorts(service).includes(port) && !isPassive(port);
+  const others = listensNowhere ? served : [...required, ...served.filter(isExposed)];
+  const expected = isDeclared ? required : others;
   const isLocal = (port: number): number => Number(portCondition(task, port) === "loopback");
-  const [first, ...others] = expected
+  const [first, ...rest] = expected
     .filter((port) => !mayServePort(task, port))
     .sort((a, b) => isLocal(b) - isLocal(a));
   if (first === undefined) return undefined;
   return {
     predecessor,
-    ports: [first, ...others],
+    ports: [first, ...rest],
     isDeclared,
-    isPartial: others.length + 1 < expected.length,
+    isPartial: rest.length + 1 < expected.length,
   };
 }
 

@@ -69,7 +69,7 @@ function portWait(view: StoreView, service: Service, task: TaskRecord): StartWai
   const failsUpdate = isUpdate && isDeclared && !isOverridden;
   // a new version may have no use for an undeclared port, unless other services switch over to it
   const mayBeIntended = isChanged && !isDeclared && !updatePlanOf(view, service).needsClearance;
-  const isShort = isOverridden || mayBeIntended || isSuspect(task, ports[0], predecessor);
+  const isShort = isOverridden || mayBeIntended || isSuspect(service, task, ports[0], predecessor);
   return {
     task,
     kind: "port",
@@ -86,7 +86,7 @@ function routeWait(view: StoreView, service: Service, task: TaskRecord): StartWa
   const port = routes.find((each) => !each.redirect && !mayServePort(task, each.port))?.port ?? 0;
   const listensElsewhere = task.errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE;
   const isShort = listensElsewhere
-    ? isSuspect(task, port, predecessorOf(view, service, task))
+    ? isSuspect(service, task, port, predecessorOf(view, service, task))
     : isMisdirected(task);
   const option = updatePlanOf(view, service).isSupervised ? "--timeout" : "--update-monitor";
   return {
@@ -100,11 +100,18 @@ function routeWait(view: StoreView, service: Service, task: TaskRecord): StartWa
 }
 
 /** Whether the task seems to listen elsewhere. Another port is too weak a sign to hurry while the predecessor still serves. */
-function isSuspect(task: TaskRecord, port: number, predecessor: TaskRecord | undefined): boolean {
+function isSuspect(
+  service: Service,
+  task: TaskRecord,
+  port: number,
+  predecessor: TaskRecord | undefined,
+): boolean {
   if (portCondition(task, port) === "loopback") return true;
   if (predecessor ? isLive(predecessor) : task.listeners?.exposed.includes(port || defaultPort(task)))
     return false;
-  return !task.listeners || fixedPorts(task).some((each) => !predecessor?.listeners?.open.includes(each));
+  return (
+    !task.listeners || fixedPorts(service, task).some((each) => !predecessor?.listeners?.open.includes(each))
+  );
 }
 
 /** The short deadline restarts when the task's listeners change. */
