@@ -10,6 +10,7 @@ import {
   CloneGuard,
   changeRole,
   type Engine,
+  expandTemplates,
   type LeasedContainer,
   type LeasePorts,
   LeaseRenewer,
@@ -302,6 +303,7 @@ export class Machine {
       managers: this.#managers,
       connect: (addr) => connect(this.#followed(addr)),
       engine: this.#watched(this.engine.clientFor(process)),
+      expandTemplates,
       // simulated containers have no file system
       files: {
         copy: async () => [],

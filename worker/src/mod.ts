@@ -41,6 +41,7 @@ export { sentFileWriter } from "./stacks/sent-files.ts";
 export { nodeStacksService } from "./stacks/service.ts";
 export { StackTags } from "./stacks/stack-tags.ts";
 export { GATEWAY_BRIDGE } from "./tasks/spec.ts";
+export { expandTemplates } from "./tasks/templates.ts";
 export { setProgramLauncher } from "./volumes/programs.ts";
 export { recoverVolumes, serveVolumes } from "./volumes/service.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

@@ -15,6 +15,7 @@ import type { Places } from "./places/places.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import type { Shutdown } from "./shutdown.ts";
+import type { TaskEnvironment } from "./tasks/environment.ts";
 import { Networks } from "./tasks/networks.ts";
 import { SecretsAndConfigs } from "./tasks/secrets-and-configs.ts";
 import { Tasks } from "./tasks/tasks.ts";
@@ -36,6 +37,8 @@ export interface WorkerOptions {
   leases?: LeaseKeeperPorts;
   /** Fetches a task's secret from its driver plugin, through a manager. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
+  /** Replaces the worker thread for templates, which a virtual clock does not wait for. */
+  expandTemplates?: TaskEnvironment["expandTemplates"];
   /** The IPv4 address at which VXLAN traffic reaches this node. */
   dataPathAddr: string;
   clock: Clock;
@@ -119,6 +122,7 @@ export function startWorker(options: WorkerOptions): Worker {
     logger,
     context: (task) => ({ task, nodeId, node: description! }),
     networks,
+    expandTemplates: options.expandTemplates,
     networksReady: (ids) => networks.ready(ids),
     secretsAndConfigs,
     driverSecret: options.driverSecret,

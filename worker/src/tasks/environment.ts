@@ -8,6 +8,7 @@ import type { Places } from "../places/places.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
+import type { expandTemplates } from "./templates.ts";
 import type { ServiceThrottle } from "./throttle.ts";
 import type { TaskIntent } from "./volumes.ts";
 
@@ -21,6 +22,8 @@ export interface TaskEnvironment {
   clock: Clock;
   logger: Logger;
   context(task: Task): TemplateContext;
+  /** Replaces the worker thread for templates. */
+  expandTemplates?: typeof expandTemplates | undefined;
   networks: NetworkKinds;
   /** Rejects with the cause if one of these networks does not work on this node. */
   networksReady?(ids: string[]): Promise<void>;

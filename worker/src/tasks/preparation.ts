@@ -63,7 +63,8 @@ export class Preparation {
     const context = this.#env.context(this.#run.task());
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
     const container = this.#run.task().spec.container;
-    const own = containerSpec(context, networks, await expandTask(context, values));
+    const expand = this.#env.expandTemplates ?? expandTask;
+    const own = containerSpec(context, networks, await expand(context, values));
     await calls.retry(() => checkLimits(engine, this.#run.task(), own));
     // no reason to keep the task from running
     await updateVolumeLabels(engine, own.mounts).catch((error: unknown) =>
