@@ -70,6 +70,9 @@ function bundleRunner() {
       const nrOfTests = passed.length;
       if (!failure) return { status: "survived", nrOfTests };
       const killedBy = failure.title ? [failure.title] : [];
+      const { failure: anyway } = await runTests(evaluate, {}, killedBy);
+      if (anyway)
+        return { status: "error", errorMessage: `it fails without the mutant too: ${anyway.message}` };
       return { status: "killed", killedBy, failureMessage: failure.message.slice(0, 500), nrOfTests };
     },
   };

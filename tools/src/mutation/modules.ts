@@ -88,7 +88,11 @@ export const MODULES: Record<string, MutatedModule> = {
     tests: testsIn(ROLE_TESTS, "manager", "views", "engine", "ownership"),
   },
   "api-access": {
-    sources: ["api/src/access/access.ts", "api/src/access/authorization.ts", "api/src/backend/override.ts"],
+    sources: [
+      "api/src/access/access.ts#checkCall,isAboutItsContainer",
+      "api/src/access/authorization.ts",
+      "api/src/backend/override.ts#onlyMethods",
+    ],
     tests: testsIn(ROLE_TESTS, "calls", "manager"),
   },
   owners: {
