@@ -189,6 +189,12 @@ if [ $# = 3 ]; then [ ! -e "$2.$3" ] || cat "$2.$3"; else [ ! -e "$2.full" ] && 
       );
     });
 
+    it("survives a restore and a refresh that complete it at the same time", async () => {
+      has("g1", "g2.pending");
+      await Promise.all([measure(context, record("g2")), prune(context, record("g2"))]);
+      assert.deepEqual(onDisk(), ["g2"]);
+    });
+
     for (const recorded of ["", "g1"])
       it(`keeps a generation that managers who recorded "${recorded}" have forgotten`, async () => {
         has("g2.pending", "g3");

@@ -9,7 +9,7 @@ const CASES: [string, SourceChange[], number][] = [
   ["a small volume without files", [{ before: 5, after: 0 }], 0],
   ["a volume that always was empty", [{ before: 0, after: 0, startedEmpty: true }], -1],
   ["a spool beside a database", [database, { before: 900, after: 0 }], -1],
-  ["lost uploads beside a database", [database, { before: 9e6, after: 0 }], 1],
+  ["lost uploads beside a database", [database, { before: 4 << 20, after: 0 }], 1],
 ];
 
 describe("the refresh of a standby copy", () => {

@@ -4,7 +4,15 @@ import { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Ownership, ServiceLimits } from "@creel/shared/gen/cluster/v1/users.ts";
 import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { driverDigest, isInOtherDomain, matchesStack, type OwnedKind, onlyReads } from "@creel/shared/owners";
+import {
+  driverDigest,
+  isInOtherDomain,
+  matchesStack,
+  type OwnedKind,
+  Owners,
+  onlyReads,
+} from "@creel/shared/owners";
+import { override } from "../../src/backend/override.ts";
 import { named, spec, TwoTeams } from "./cluster.ts";
 
 describe("the owner", () => {
@@ -92,7 +100,12 @@ describe("the owner", () => {
     it("is the stack of the oldest service that mounts it, if the name fits", () => {
       for (const [name, time] of Object.entries({ shop_a: 20, blog_a: 25, blog_b: 30 }))
         teams.apply("putService", { service: { id: name, spec: spec(name, mounts("shop_data")) } }, time);
-      assert.equal(ownerOf("volume", "shop_data"), "shop");
+      const { view } = teams.scope;
+      for (const services of [view.services(), view.services().toReversed()])
+        assert.equal(
+          new Owners(override(view, { services: () => services })).stackOfVolume("shop_data"),
+          "shop",
+        );
     });
 
     it("is not recorded for a template, a host path or a name without a stack", () => {
@@ -140,6 +153,9 @@ describe("a stack's name", () => {
       undefined,
     ]);
   });
+
+  it("gets its images although another stack's differs only in case", () =>
+    assert.equal(new TwoTeams({}, ["Shop"]).scope.owners.names.ofImage("shop_app")?.stack, "shop"));
 
   it("stays reserved while the stack has only a volume's record", () => {
     const teams = new TwoTeams();

@@ -4,6 +4,7 @@ import { CreelError } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Ownership } from "@creel/shared/gen/cluster/v1/users.ts";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import { claimImageName, type NamesContext } from "../../src/roles/images.ts";
 import { change, contextOf, DEPLOYER, refusalOf } from "./backend.ts";
 import { itChecks, named, type Request, spec, TwoTeams } from "./cluster.ts";
@@ -24,10 +25,11 @@ describe("a deployer who tags an image", () => {
     silent?: string[];
     local?: string[][];
     inRegistry?: string[];
+    audited?: object[];
     control?(): never;
   }
   function tag(teams: TwoTeams, name: string, world: World = {}): Promise<string> {
-    const { onNodes = [], silent = [], local = [], inRegistry = [], control } = world;
+    const { onNodes = [], silent = [], local = [], inRegistry = [], audited = [], control } = world;
     const context = {
       cluster: {
         view: async () => teams.scope.view,
@@ -43,7 +45,7 @@ describe("a deployer who tags an image", () => {
         },
       },
       registry: () => ({}),
-      audit: { read: async () => ({ Entries: [] }) },
+      audit: { read: async () => ({ Entries: audited }) },
     };
     return refusalOf(() => claimImageName(teams.scope, context as unknown as NamesContext, name));
   }
@@ -113,6 +115,28 @@ describe("a deployer who tags an image", () => {
     assert.equal(await tag(teams, "shop-job", { local: [["shop-job:1"]] }), "");
     assert.equal(await tag(teams, "shop/api", { inRegistry }), "");
     assert.equal(ownerOf(teams, "image/shop-api"), "shop");
+  });
+
+  it("gets a name that they had built or pushed before owners were recorded", async () => {
+    const directory = directoryOf(teams.scope.view) ?? assert.fail();
+    teams.write(USERS.put({ ...directory, ownersSince: 2_000 }));
+    const entry = {
+      Time: new Date(1_999).toISOString(),
+      Via: "tls",
+      Action: "build",
+      Object: "shop-api:0",
+      Result: "ok",
+    };
+    const tagAfter = (...audited: object[]) => tag(teams, "shop-api", { onNodes: [{}], audited });
+    const others = [
+      { Time: new Date(2_000).toISOString() },
+      { Via: "local" },
+      { Action: "image pull" },
+      { Object: "shop-job" },
+      { Result: "denied" },
+    ].map((change) => ({ ...entry, ...change }));
+    assert.match(await tagAfter(...others), /n2 has an image/);
+    assert.equal(await tagAfter(...others, entry), "");
   });
 
   it("loses a race for a name against another stack, but not against their own", async () => {

@@ -374,16 +374,22 @@ describe("a restore", () => {
     });
 
     it("takes the node's other volumes from before their own rewind", () => {
-      cluster.run("other", "n3", ["files"]);
       cluster.rewind({ newerTime: 2_000 });
       cluster.rewind({ name: "logs", newerTime: 6_000 });
-      cluster.rewind({ name: "files", nodeId: "n3", newerTime: 9_000 });
       catalog.snapshots.push(
         backup(5_000),
         ...[6_000, 8_000].map((time) => backup(time, { volume: "logs" })),
       );
       cluster.sim.kill("n1");
       assert.equal(restored(NEWER), "data<b2000 logs<b6000");
+    });
+
+    it("ignores a later rewind of another node's directory", () => {
+      onTwoNodes();
+      cluster.rewind({ name: FILES, newerTime: 2_000 });
+      cluster.rewind({ name: FILES, nodeId: "n3", newerTime: 9_000 });
+      catalog.snapshots = [2_000, 5_000].map((time) => backup(time, { volume: FILES }));
+      assert.equal(restored({ ...NEWER, Volume: FILES, From: "host-n1" }), `${FILES}<b2000`);
     });
 
     it("takes the kept standby copy, unless a backup from before the rewind is newer", () => {
@@ -396,7 +402,7 @@ describe("a restore", () => {
         backup(9_000),
       );
       cluster.backupRecord({ last: backup(9_000) });
-      assert.equal(restored(NEWER), "data<b7000 logs<newer-copy");
+      assert.equal(restored({ ...NEWER, From: "n1" }), "data<b7000 logs<newer-copy");
       assert.equal(restored({ Snapshot: "newer-copy" }), "data<newer-copy logs<newer-copy");
     });
 

@@ -66,6 +66,12 @@ describe("kept copies", () => {
       assert.partialDeepStrictEqual(copies()[0], { originals: ["data"], bytes: 7, time: cluster.sim.now });
     });
 
+    it("as abandoned standby copies, which do not expire with a volume beside them", async () => {
+      cluster.keep(keptCopyId("n2", "data"), { name: "data", reason: "left", ancestor: generation(5) });
+      cluster.sim.setVolumes("n2", ["data.standby-0123456789ab"]);
+      assert.deepEqual(await found(), ["n2 data.standby-0123456789ab abandoned"]);
+    });
+
     it("on the node that a volume has left", async () => {
       moved({ stoppedAt: 77 });
       assert.deepEqual([await found(), copies()[0]?.time], [["n2 data left expires"], 77]);
