@@ -44,6 +44,15 @@ describe("an update places replicas as those of a new service", () => {
     assert.equal(nodesOf(sim.running("web")), "aabb");
   });
 
+  it("if an earlier version has just failed on a node", () => {
+    const sim = onNodeA((each) => each.create(2));
+    sim.brokenNodes.set("b", TaskState.TASK_STATE_PREPARING);
+    sim.setImage("v2");
+    sim.brokenNodes.clear();
+    sim.setImage("v3");
+    assert.equal(nodesOf(sim.serving), "ab");
+  });
+
   for (const order of ["stop-first", "start-first"])
     it(`with ${order}`, () => {
       const sim = onNodeA((each) => each.create(3, { update: { parallelism: 1, order } }));

@@ -231,7 +231,7 @@ describe("scheduler", () => {
     const reportedAgain = task("crashed", TaskState.TASK_STATE_FAILED, 3);
     info.count(reportedAgain, -1);
     info.count(reportedAgain, 1);
-    assert.equal(info.failurePenalty("s", 4), 6);
+    assert.equal(info.failurePenalty(reportedAgain, 4), 6);
   });
 
   it("never reserves more than a node has, with random changes", () => {

@@ -59,6 +59,11 @@ export function isSameTask(a: TaskSpec, b: TaskSpec, ignored: readonly TaskPart[
   );
 }
 
+/** Whether tasks of the two specs run the same program in the same way, even if an update between them was forced. */
+export function isSameContainer(a: TaskSpec, b: TaskSpec): boolean {
+  return isSameTask(a, b, [...MANAGED_PARTS, "forceUpdate"]);
+}
+
 const partCache = new WeakMap<TaskSpec, Map<string, string | undefined>>();
 
 function partsOf(task: TaskSpec): Map<string, string | undefined> {

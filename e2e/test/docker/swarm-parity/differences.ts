@@ -6,6 +6,7 @@ export const DIFFERENCES: Record<string, [fact: string, swarm: string, creel: st
     ["localhost: exit code", "0", "1"],
     ["localhost: kept", "true", "false"],
   ],
+  Updates: [["outage: kept", "true", "false"]],
   Waiting: [["cannot start: exit code", "hangs", "1"]],
   Jobs: [
     ["job label: newly completed", "1", "0"],

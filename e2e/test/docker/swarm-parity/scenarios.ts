@@ -17,7 +17,8 @@ const listening = (...addresses: string[]): string =>
 const args = (script: string): string => `--args '"${script}"'`;
 
 export async function updates(side: Side): Promise<void> {
-  await side.step("create", `${CREATE} --name web --replicas 2 ${IMAGE} '${IDLE}'`, "web");
+  // with the delay, a task that runs briefly before it fails does not start the update of the next one
+  await side.step("create", `${CREATE} --name web --replicas 2 --update-delay 2s ${IMAGE} '${IDLE}'`, "web");
   await side.step("scale", "service scale web=3", "web");
   await side.step("label", `${UPDATE} --label-add a=b web`, "web");
   await side.step("update", `${UPDATE} --replicas 2 --env-add A=1 web`, "web");
@@ -62,6 +63,7 @@ export async function ports(side: Side): Promise<void> {
       listening("82"),
       `busybox httpd -p 9090; busybox sleep 25; ${listening("82")}`,
     ),
+    release("outage", internal, IDLE, "exit 3"),
     release("localhost", publish(83), listening("83"), listening("127.0.0.1:83")),
   ]);
 }

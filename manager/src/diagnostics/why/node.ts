@@ -3,6 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import { Availability, type FullDisk, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { placeText } from "@creel/shared/places";
+import { isSameContainer } from "@creel/shared/spec-differences";
 import { tasksInSlot } from "../../orchestration/loops/slots.ts";
 import {
   amountText,
@@ -103,7 +104,9 @@ function failures(view: StoreView, tasks: TaskRecord[], now: Millis): WhyCause[]
   const failed = tasks.filter((task) => hasFailed(task) && task.statusAt > now - FAILURE_WINDOW);
   return [...Map.groupBy(failed, ({ serviceId }) => serviceId).values()].map((all) => {
     const last = all.reduce((a, b) => (b.statusAt > a.statusAt ? b : a));
-    const avoided = all.reduce((sum, task) => sum + failureWeight(task), 0) >= FAILURE_LIMIT;
+    const current = view.service(last.serviceId)?.spec.task ?? last.spec;
+    const ofCurrent = all.filter(({ spec }) => isSameContainer(spec, current));
+    const avoided = ofCurrent.reduce((sum, task) => sum + failureWeight(task), 0) >= FAILURE_LIMIT;
     const text = `${last.group.serviceName} failed ${plural(all.length, "time")} in the last 5 minutes: ${failureText(last.err)}`;
     return newCause(
       avoided ? "avoided" : "failed",

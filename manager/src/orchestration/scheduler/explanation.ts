@@ -52,7 +52,7 @@ export function explain(requirements: Requirements, infos: readonly NodeInfo[], 
   return {
     nodes: infos.length,
     fitting: fitting.map(nameOf),
-    avoided: fitting.filter((info) => info.failurePenalty(requirements.serviceId, now) > 0).map(nameOf),
+    avoided: fitting.filter((info) => info.failurePenalty(requirements, now) > 0).map(nameOf),
     refused: rejections(requirements, infos).map(([filter, refused]) =>
       toRejection(filter, requirements, refused),
     ),

@@ -1,7 +1,8 @@
 import type { Millis } from "@creel/shared";
 import { isDeviceKind } from "@creel/shared/devices";
-import type { GenericResource, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { GenericResource, Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type HostPort, HostPorts } from "@creel/shared/host-ports";
+import { isSameContainer } from "@creel/shared/spec-differences";
 import { couldNotStart, hasFailed, isWanted, occupiesNode, type TaskRecord } from "../../state/store/mod.ts";
 import { amountOn } from "./devices.ts";
 import { type Requirements, type Reservation, type ResourceAmount, reservationOf } from "./requirements.ts";
@@ -28,7 +29,7 @@ export class NodeInfo {
   private takenNames: Map<string, Map<string, number>> | undefined;
   private hostPorts: HostPorts | undefined;
   /** By service id and task id. */
-  private failures: Map<string, Map<string, { at: Millis; weight: number }>> | undefined;
+  private failures: Map<string, Map<string, { at: Millis; weight: number; spec: TaskSpec }>> | undefined;
 
   constructor(node: Node) {
     this.node = node;
@@ -108,11 +109,11 @@ export class NodeInfo {
     return listeners.some((l) => l.address === "" && l.port === publishedPort && l.protocol === protocol);
   }
 
-  /** The weight of the service's recent failures here if it reaches the limit, otherwise 0. */
-  failurePenalty(serviceId: string, now: Millis): number {
+  /** The weight of the recent failures of this version here if it reaches the limit, otherwise 0. */
+  failurePenalty({ serviceId, spec }: Pick<Requirements, "serviceId" | "spec">, now: Millis): number {
     let recent = 0;
-    for (const { at, weight } of this.failures?.get(serviceId)?.values() ?? [])
-      if (at > now - FAILURE_WINDOW) recent += weight;
+    for (const failure of this.failures?.get(serviceId)?.values() ?? [])
+      if (failure.at > now - FAILURE_WINDOW && isSameContainer(failure.spec, spec)) recent += failure.weight;
     return recent >= FAILURE_LIMIT ? recent : 0;
   }
 
@@ -155,7 +156,7 @@ export class NodeInfo {
   private countFailure(task: TaskRecord, sign: 1 | -1) {
     this.failures ??= new Map();
     const known = this.failures.getOrInsertComputed(task.serviceId, () => new Map());
-    if (sign > 0) known.set(task.id, { at: task.statusAt, weight: failureWeight(task) });
+    if (sign > 0) known.set(task.id, { at: task.statusAt, weight: failureWeight(task), spec: task.spec });
     else known.delete(task.id);
     if (known.size === 0) this.failures.delete(task.serviceId);
   }

@@ -212,7 +212,7 @@ export class Ranking {
   }
 
   #failuresOn(info: NodeInfo): number {
-    return info.failurePenalty(this.#requirements.serviceId, this.#now);
+    return info.failurePenalty(this.#requirements, this.#now);
   }
 
   /** The branches that contain the node, from the root down; none if the service cannot use the node. */

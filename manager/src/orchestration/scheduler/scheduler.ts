@@ -213,7 +213,7 @@ function assignToContainer(
 ): TaskAssignment[] {
   const { view, usage, now } = round;
   const nodeId = restartedTask(round, task)?.nodeId ?? originalDockerNode(view, task);
-  if (!nodeId || usage.node(nodeId)?.failurePenalty(task.serviceId, now)) return [];
+  if (!nodeId || usage.node(nodeId)?.failurePenalty(requirements, now)) return [];
   const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
   return typeof result === "string" ? [] : [result];
 }

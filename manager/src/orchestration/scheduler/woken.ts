@@ -19,7 +19,7 @@ export function assignWoken(
   const info = usage.node(sleepOf(view, serviceId)?.nodeId ?? "");
   if (!info || madeBy?.kind !== CauseKind.CAUSE_MODE || findRejectingFilter(requirements, info))
     return undefined;
-  if (info.tasksOf(serviceId) > 0 || info.failurePenalty(serviceId, now) > 0) return undefined;
+  if (info.tasksOf(serviceId) > 0 || info.failurePenalty(requirements, now) > 0) return undefined;
   const isBusy = usage
     .nodes()
     .some((other) => other.tasks + MAX_SURPLUS < info.tasks && !findRejectingFilter(requirements, other));
