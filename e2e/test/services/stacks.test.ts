@@ -122,7 +122,7 @@ describe("stacks", () => {
       await cli.ok("service", "scale", "-d", "shop_app=1");
       const said = await cli.ok("up", "-p", "shop", "-f", compose, "--prune", ...WAIT);
       assert.match(said, /^Removing service shop_extra$/m);
-      assert.match(said, /Updating service shop_app .*deploy\.replicas/);
+      assert.match(said, /Updating service shop_app .*deploy\.replicas from 1 to \d/);
       assert.match(
         await on().ok("stack", "services", "--format", "{{.Name}} {{.Replicas}}", "shop"),
         /^shop_app 2\/2$/m,
