@@ -19,6 +19,8 @@ const { values } = parseArgs({
 });
 
 const count = Number(values.seeds);
+// Stack traces of expected errors would slow down long runs.
+if (count > 1) Error.stackTraceLimit = 0;
 const isExpected = (check: string): boolean => EXPECTED_FAILURES.some((each) => each.check === check);
 const checked = new Map(GUARANTEES.map((guarantee) => [guarantee, 0]));
 /** The seeds that fail each check. */

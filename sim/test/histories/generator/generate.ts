@@ -4,7 +4,7 @@ import { REQUEST_STEPS } from "./requests.ts";
 import { createService, labelZones, NODE_STEPS, SERVICE_STEPS } from "./services.ts";
 import { createStack, DATA_STEPS, STACK_STEPS } from "./stack.ts";
 
-const DRAWS = 7;
+const DRAWS = 6;
 
 const from = (weight: number, steps: Weighted[]): Weighted => [weight, (d) => d.draw(steps)];
 

@@ -42,14 +42,19 @@ function claimTwice(d: Draft): void {
 
 function crashLeader(d: Draft): void {
   const service = d.pick(...d.services);
-  const request = d.pick(
-    create(d),
-    update(d, service),
-    `creel service update --detach --force ${service}`,
-    `creel service scale --detach ${service}=${d.int(1, 4)}`,
-    `creel network create --driver=overlay net${d.serial()}`,
-  );
-  if (d.chance(0.8)) d.add(`${d.user()}: ${request} &`, `clock: wait ${d.int(1, 14)}ms`, "leader: crash");
+  const isDeployment = d.chance(0.2);
+  if (isDeployment) d.add(`alice: edit web image=app:${d.serial()}`);
+  const request = isDeployment
+    ? "creel up --detach"
+    : d.pick(
+        create(d),
+        update(d, service),
+        `creel service update --detach --force ${service}`,
+        `creel service scale --detach ${service}=${d.int(1, 4)}`,
+        `creel network create --driver=overlay net${d.serial()}`,
+      );
+  if (d.chance(0.8))
+    d.add(`${d.user()}: ${request} &`, `clock: wait ${d.int(1, isDeployment ? 30 : 14)}ms`, "leader: crash");
   else d.add("leader: crash &", `clock: wait ${d.int(0, 2_000)}ms`, `${d.user()}: ${request}`);
 }
 

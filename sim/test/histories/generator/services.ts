@@ -48,6 +48,18 @@ function changeSetting(d: Draft): void {
   d.creel(`service update ${option} ${anyService(d)}`);
 }
 
+function scaleDown(d: Draft): void {
+  const [name, replicas] = [anyService(d), d.int(3, 5)];
+  d.creel(`service scale ${name}=${replicas}`);
+  if (d.chance(0.3)) addWorker(d);
+  d.creel(`service scale ${name}=${d.int(2, replicas - 1)}`);
+}
+
+function addWorker(d: Draft): void {
+  d.workers++;
+  d.add("cluster: add-worker");
+}
+
 function goodUpdate(d: Draft): string {
   const change = d.pick(`--image=${d.goodImage()}`, `--env-add=ROUND=${d.serial()}`, "--force");
   return `service update ${change} ${d.some(0.1, ...settings(d), `--replicas=${d.int(1, 5)}`)}`;
@@ -61,6 +73,7 @@ function badUpdate(d: Draft): string {
 export const SERVICE_STEPS: Weighted[] = [
   [1, createService],
   [4, (d) => d.creel(`service scale ${anyService(d)}=${d.int(1, 5)}`)],
+  [3, scaleDown],
   [3, changeSetting],
   [4, (d) => d.creel(`${goodUpdate(d)} ${anyService(d)}`)],
   [4, (d) => d.creel(`${badUpdate(d)} ${anyService(d)}`)],
@@ -96,13 +109,7 @@ export const NODE_STEPS: Weighted[] = [
       if (d.chance(0.85)) d.creel(`node update --availability=active ${node}`);
     },
   ],
-  [
-    1,
-    (d) => {
-      d.workers++;
-      d.add("cluster: add-worker");
-    },
-  ],
+  [1, addWorker],
   [
     1,
     (d) => {

@@ -35,6 +35,15 @@ function addServer(d: Draft, key: string, keys: string): void {
   edit(d, key, `image=app:${d.serial()} ${options} ${keys}`);
 }
 
+function addInternalServer(d: Draft): void {
+  const port = d.pick(3000, 50051, 50051);
+  addServer(
+    d,
+    "api",
+    `environment.PORT=${port} expose=${port} ${d.some(0.8, "deploy.update_config.order=start-first")}`,
+  );
+}
+
 /** Writes the first compose file, and deploys it. */
 export function createStack(d: Draft, hasData: boolean): void {
   for (const user of ["alice", "bob"]) d.add(`${user}: dotenv SECRET_KEY=secret0`);
@@ -46,13 +55,7 @@ export function createStack(d: Draft, hasData: boolean): void {
     "web",
     `${d.pick(`${site} ${replicas}`, `${site} ${replicas}`, `ports=8080:80 ${replicas}`, "ports=8080:80/host")} ${secret}`,
   );
-  const port = d.pick(3000, 50051);
-  if (d.chance(0.5))
-    addServer(
-      d,
-      "api",
-      `environment.PORT=${port} expose=${port} ${d.some(0.7, "deploy.update_config.order=start-first")}`,
-    );
+  if (d.chance(0.3)) addInternalServer(d);
   if (d.chance(0.5)) addServer(d, "worker", `deploy.replicas=${d.int(1, 3)}`);
   if (d.chance(0.3)) edit(d, "report", `image=app:${d.serial()} 'labels.creel.schedule=0 3 * * *'`);
   if (hasData) edit(d, "db", "image=postgres:latest volumes=data:/data");
@@ -77,14 +80,28 @@ function deployBadRelease(d: Draft, key = anyServer(d)): void {
 
 /** One deployment waits for another, which may be cancelled. */
 function queue(d: Draft): void {
-  if (!d.keys.has("worker")) return;
+  if (!d.keys.has("worker")) d.creel(`up ${release(d, d.goodImage(), "worker")}`);
+  const number = d.lines.filter((line) => /creel (up|stack rollback)/.test(line)).length + 1;
   edit(d, "worker", `image=${d.chance(0.7) ? d.goodImage() : d.badImage()}`);
   d.add("alice: creel up worker &", "clock: wait 1s");
   edit(d, "web", `image=${d.goodImage()}`);
-  d.add("bob: creel up web &", `clock: wait ${d.int(1, 4)}s`);
-  d.add(`alice: creel stack cancel ${d.pick("", "2", "2", "3")}`);
+  d.add("bob: creel up web &", `clock: wait ${d.int(1, 3)}s`);
+  d.add(`alice: creel stack cancel ${d.pick("", `${number}`, `${number}`, `${number}`, `${number + 1}`)}`);
   d.creel(`up ${release(d, d.goodImage(), "web")}`);
-  if (d.chance(0.7)) d.creel("stack rollback");
+  if (d.chance(0.8)) d.creel("stack rollback");
+  edit(d, "worker", `image=app:${d.serial()}`);
+}
+
+function deploySlowServer(d: Draft): void {
+  if (!d.keys.has("api")) {
+    addInternalServer(d);
+    d.creel("up api");
+  }
+  d.creel(`up ${release(d, `late:${d.serial()}`, "api")}`);
+}
+
+function removeFromOtherProject(d: Draft): void {
+  d.add("bob: origin other/shop", "bob: creel down", "bob: origin team/shop", "alice: creel up");
 }
 
 function protect(d: Draft): void {
@@ -153,19 +170,14 @@ export const STACK_STEPS: Weighted[] = [
       );
     },
   ],
-  [1, queue],
+  [2, queue],
   [2, protect],
   [2, changeValue],
   [1, isolate],
   [1, deployOlderCheckout],
   [1, pushOwnImage],
-  [
-    1,
-    (d) => {
-      if (d.keys.has("api")) d.creel(`up ${release(d, `late:${d.serial()}`, "api")}`);
-      else d.add("bob: origin other/shop", "bob: creel down", "bob: origin team/shop", "alice: creel up");
-    },
-  ],
+  [2, deploySlowServer],
+  [1, removeFromOtherProject],
 ];
 
 function prune(d: Draft): void {

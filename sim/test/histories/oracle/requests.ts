@@ -8,11 +8,13 @@ import {
   eligibleNodes,
   hasData,
   hasHostPort,
+  isStackCommand,
   type Report,
   replicasOf,
   serviceOf,
   stepsOn,
 } from "./facts.ts";
+import { newDeployments } from "./releases.ts";
 
 const UNKNOWN_OUTCOME = /outcome is unknown|may or may not have been applied/;
 const KINDS = ["network", "secret", "config"] as const;
@@ -44,6 +46,13 @@ function timesApplied(step: Outcome, round: Round): number | undefined {
   if (kind) {
     if (steps.some((other) => other !== step && isCommand(other, kind))) return undefined;
     return change(({ objects }) => objects[kind].has(argument) === isCommand(step, `${kind} create`));
+  }
+  if (isCommand(step, "up") && optionsOf(step).has("detach") && steps.filter(isStackCommand).length === 1) {
+    const deployments = newDeployments(round).length;
+    // a request that equals the latest deployment adds none
+    return step.exitCode === 0 && deployments === 0 && before.deployments.length > 0
+      ? undefined
+      : deployments;
   }
   const name = serviceOf(step);
   if (name === undefined) return undefined;
