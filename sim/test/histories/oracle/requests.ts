@@ -75,7 +75,7 @@ function timesApplied(step: Outcome, round: Round): number | undefined {
     );
   if (others.length > 0) return undefined;
   if (isCommand(step, "service create")) return change(({ services }) => services.has(name));
-  if (!isCommand(step, "service scale")) return undefined;
+  if (!isCommand(step, "service scale") || !former?.Spec.Mode?.Replicated) return undefined;
   return change(
     ({ services }) => services.get(name)?.Spec.Mode?.Replicated?.Replicas === Number(splitPair(argument)[1]),
   );
