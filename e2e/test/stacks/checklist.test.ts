@@ -41,7 +41,15 @@ describe("advice on a cluster and its commands", function () {
   });
 
   it("explains a stack with the problems and risks of its services", async () => {
-    await shop.ok("service", "update", "-d", "--constraint-add", "node.labels.missing==1", "shop_db");
+    await shop.ok("service", "scale", "shop_db=0");
+    await shop.ok(
+      "service",
+      "update",
+      "-d",
+      "--replicas=1",
+      "--constraint-add=node.labels.missing==1",
+      "shop_db",
+    );
     await eventually("the problem shows", async () =>
       assert.match(
         await shop.ok("why", "shop"),
