@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { createLogger, systemClock, unary } from "@creel/shared";
@@ -50,8 +51,14 @@ describe("the engine supervisor", () => {
   }
 
   /** Stands in for a running engine of another release, which cannot be built here. */
-  async function serveAs(engineVersion: string): Promise<void> {
-    server.addService(EngineService, { info: unary(async () => InfoReply.fromPartial({ engineVersion })) });
+  async function serveAs(engineVersion: string, onShutdown = () => {}): Promise<void> {
+    server.addService(EngineService, {
+      info: unary(async () => InfoReply.fromPartial({ engineVersion })),
+      shutdown: unary(async () => {
+        onShutdown();
+        return {};
+      }),
+    });
     await promisify(server.bindAsync.bind(server))(`unix:${socket()}`, ServerCredentials.createInsecure());
   }
 
@@ -69,5 +76,18 @@ describe("the engine supervisor", () => {
     const supervisor = newSupervisor();
     await supervisor.start();
     await supervisor.detach();
+  });
+
+  it("replaces an engine only once its process has exited, since it holds the published ports until then", async () => {
+    const pidfile = join(dir, "run/engine.pid");
+    const old = spawn("sh", ["-c", "read shutdown; sleep 2; :", "creel-engine"]);
+    mkdirSync(dirname(pidfile));
+    writeFileSync(pidfile, `${old.pid}\n`);
+    await serveAs(OLDEST_PEER, () => {
+      rmSync(pidfile);
+      old.stdin.end();
+    });
+    await assert.rejects(newSupervisor().start(), /did not start/);
+    assert.equal(old.exitCode, 0);
   });
 });

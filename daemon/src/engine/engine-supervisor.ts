@@ -22,7 +22,7 @@ import {
 } from "@creel/shared";
 import { isVersionTooOld, OLDEST_PEER } from "@creel/shared/version";
 import type { EngineClient } from "@creel/worker";
-import { livePid } from "../host/pidfile.ts";
+import { isProgram, livePid } from "../host/pidfile.ts";
 import type { BridgeSettings } from "./bridge-settings.ts";
 import { holdStartReserve, releaseStartReserve } from "./start-reserve.ts";
 
@@ -171,10 +171,15 @@ export class EngineSupervisor {
     return readlinkSync(`/proc/${pid}/exe`) !== realpathSync(this.#options.binary);
   }
 
+  /**
+   * Waits for the process, and not for its pidfile, which it removes earlier. A successor that found it listening on a published
+   * port would leave that port to it, and connections would be refused.
+   */
   async #shutDown(): Promise<void> {
+    const pid = livePid(this.#pidfile, PROGRAM);
     await this.#client.engine.shutdown({ stopContainers: false });
     const deadline = elapsed(this.#clock) + HEALTH_TIMEOUT_MS;
-    while (livePid(this.#pidfile, PROGRAM) !== undefined) {
+    while (pid !== undefined && isProgram(pid, PROGRAM)) {
       if (elapsed(this.#clock) > deadline) throw this.#unresponsive();
       await sleep(this.#clock, 20);
     }

@@ -38,7 +38,8 @@ export function livePid(path: string, program: RegExp): number | undefined {
   return isProgram(pid, program) ? pid : undefined;
 }
 
-function isProgram(pid: number, program: RegExp): boolean {
+/** Whether the process is running, and its command line matches `program`. */
+export function isProgram(pid: number, program: RegExp): boolean {
   if (!Number.isSafeInteger(pid) || pid <= 0) return false;
   try {
     return program.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
