@@ -86,6 +86,7 @@ describe("the engine supervisor", () => {
     await serveAs(OLDEST_PEER, () => {
       rmSync(pidfile);
       old.stdin.end();
+      server.tryShutdown(() => {});
     });
     await assert.rejects(newSupervisor().start(), /did not start/);
     assert.equal(old.exitCode, 0);

@@ -30,7 +30,7 @@ describe("a worker of an unsupported release", function () {
     const { lab } = fixture;
     await loadTestImages(lab);
     await run("service create -q --name web --mode global -p 8080:8080 whoami");
-    await run("run --rm -v notes:/data busybox cp /etc/hostname /data/kept", "node2");
+    await run("run --rm -v notes:/data busybox busybox cp /etc/hostname /data/kept", "node2");
     const container = await run("ps -q -f name=web", "node2");
     const { stderr } = await creel(lab).fails("node", "drain", "node2");
     assert.match(stderr, /Creel on node1 is older than .* first run creel cluster upgrade/);
