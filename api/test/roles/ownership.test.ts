@@ -267,6 +267,15 @@ describe("what a deployer creates", () => {
       assert.equal(ownerOf(teams, id), "shop");
     });
 
+  it("has an unknown outcome, not a refusal, if only the record of its owner fails", async () => {
+    const control = async ({ kind }: ControlRequest) =>
+      kind?.$case === "writeObjects" ? assert.fail() : { id: "new" };
+    const context = contextOf(teams, DEPLOYER, { cluster: { control } });
+    await assert.rejects(change(context, ["createSecret", { spec: { name: "shop_a" } }]), {
+      code: "proposal_dropped",
+    });
+  });
+
   it("never reaches the leader if it is refused", async () => {
     const context = contextOf(teams, DEPLOYER, { cluster: { control: assert.fail } });
     assert.match(

@@ -121,6 +121,22 @@ describe("an update with a plan", () => {
     assert.deepEqual([web.status.state, web.status.failure], ["rollback_started", "task: non-zero exit (3)"]);
   });
 
+  it("lets old tasks stop without draining only once all new ones serve", () => {
+    const causeAfter = (plan: Partial<UpdatePlan>, last: Partial<UpdatePlan>) => {
+      const web = new Web();
+      const old = web.tasks("1");
+      web.plan(plan);
+      web.deploy("2");
+      web.plan({ startFirst: true, ...last });
+      return old
+        .flatMap(({ id }) => web.view.record(id)?.stoppedBy ?? [])
+        .map((cause) => cause.wasOutOfRotation);
+    };
+    assert.deepEqual(causeAfter(blueGreen, { oldWasOutOfRotation: true }), [true, true]);
+    assert.deepEqual(causeAfter(blueGreen, {}), [undefined, undefined]);
+    assert.deepEqual(causeAfter({ startFirst: true, oldWasOutOfRotation: true }, {}), [undefined, true]);
+  });
+
   it("has no monitoring period of its own if it is supervised", () => {
     const web = new Web({ monitor: 60_000 });
     web.plan({ isSupervised: true });
@@ -247,7 +263,8 @@ describe("an update whose new task listens only on localhost", () => {
   });
 
   it("pauses after 45 s if another replica serves the port", () => {
-    const [{ state }, ms] = failure(2);
+    const [{ state, portTrial, taskId }, ms] = failure(2);
+    assert.equal(portTrial?.taskId, taskId);
     assert.deepEqual([state, ms], ["paused", 45_000]);
   });
 });

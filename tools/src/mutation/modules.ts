@@ -166,6 +166,8 @@ export const MODULES: Record<string, MutatedModule> = {
     ],
     tests: [
       "manager/test/loops/update-rules.test.ts",
+      "manager/test/loops/update-pace.test.ts",
+      "manager/test/loops/successors.test.ts",
       "manager/test/members/turns.test.ts",
       "manager/test/loops/updater.test.ts",
     ],
