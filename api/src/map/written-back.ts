@@ -28,12 +28,9 @@ const ADDED_FIELDS: Record<string, string[]> = {
   ],
   "1.32": ["TaskTemplate.Resources.Reservations.GenericResources"],
   "1.37": inContainer("Init"),
-  "1.40": [
-    ...inContainer("Sysctls", "Mounts.BindOptions.NonRecursive"),
-    "TaskTemplate.Placement.MaxReplicas",
-  ],
+  "1.40": [...inContainer("Sysctls"), "TaskTemplate.Placement.MaxReplicas"],
   "1.41": [
-    ...inContainer("CapabilityAdd", "CapabilityDrop", "Ulimits"),
+    ...inContainer("CapabilityAdd", "CapabilityDrop", "Ulimits", "Mounts.BindOptions.NonRecursive"),
     "TaskTemplate.Resources.Limits.Pids",
   ],
   "1.42": inContainer("Mounts.BindOptions.CreateMountpoint"),
