@@ -287,6 +287,15 @@ describe("an update of a route's port, on which no task listens,", () => {
 });
 
 describe("an update of members", () => {
+  it("creates no successor for a member whose turn has not come", () => {
+    const sim = new MemberSim();
+    sim.kill(sim.member(2).nodeId);
+    sim.deploy({ image: "db:2" });
+    sim.run(600_000, 20_000);
+    const successors = sim.view.recordsOfService("db").filter(({ spec }) => spec.container.image === "db:2");
+    assert.deepEqual([...new Set(successors.map(({ slot }) => slot))], [2]);
+  });
+
   it("replaces the member of a drained node only once, on another node", () => {
     const sim = new MemberSim(4, { volume: false });
     const { nodeId } = sim.member(1);
