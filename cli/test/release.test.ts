@@ -56,11 +56,16 @@ describe("the release of a manager", () => {
     await assert.rejects(queryNodePaths(context, "shop", STACK), UPGRADE_ADVICE);
   });
 
+  it("names a node of the previous release that lacks a route", async () => {
+    const { client } = await connect(OLDEST_PEER, { message: "page not found" }, 404);
+    await assert.rejects(client.call("GET /creel/procedures"), /this command needs a newer release/);
+  });
+
   for (const [status, message] of [
     [404, "page not found"],
     [501, "not implemented"],
   ] as const)
-    for (const version of [TOO_OLD, OLDEST_PEER, "0.10.0", "28.3.0"])
+    for (const version of [TOO_OLD, "0.10.0", "28.3.0"])
       it(`${version} ${version === TOO_OLD ? "explains" : "does not explain"} the status ${status}`, async () => {
         const { client } = await connect(version, { message }, status);
         const expected = version === TOO_OLD ? UPGRADE_ADVICE : { message };

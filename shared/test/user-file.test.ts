@@ -15,6 +15,14 @@ describe("files that users write", () => {
     throws(() => textOf(utf16.subarray(2), "f"), { message: /^f:1:2: .* NUL character/ });
   });
 
+  it("are rejected if a shell has appended a line to UTF-16, which would hide it", () => {
+    const before = Buffer.from("\uFEFFa.key\r\n", "utf16le");
+    for (const line of ["b.key\n", "B=two\n", ".env\n", ".env\r\n", "secret.env\n"])
+      throws(() => textOf(Buffer.concat([before, Buffer.from(line)]), "f"), { message: /^f:2:.* as UTF-8$/ });
+    const scripts = "名前=上海\nਨਾਮ=ਪੰਜਾਬ\n";
+    equal(textOf(Buffer.from(`\uFEFF${scripts}`, "utf16le"), "f"), scripts);
+  });
+
   it("may have invalid bytes in comments, but no NUL", () => {
     const read = (text: string): string => textOf(Buffer.from(text, "latin1"), "f", withoutCommentLines);
     equal(read(" # ü\na\n"), " # \uFFFD\na\n");

@@ -14,8 +14,9 @@ import {
   resolveCall,
 } from "@creel/shared/client/calls";
 import type { Clock } from "@creel/shared/clock";
+import { CreelError } from "@creel/shared/errors";
 import { readAll } from "@creel/shared/streams";
-import { isVersionTooOld, tooOldError } from "@creel/shared/version";
+import { isVersionTooOld, OLDEST_PEER, tooOldError } from "@creel/shared/version";
 import { clientClock } from "../clock.ts";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
@@ -150,6 +151,10 @@ export class Client implements RestClient {
     if (!path.startsWith("/creel/") || !isUnsupported) return error;
     // without the version, the original error is the best one
     const info = await this.call("GET /info").catch(() => undefined);
+    if (info?.ServerVersion === OLDEST_PEER && error.status === 404) {
+      const outdated = new CreelError("nodes_outdated", { what: "this command", nodes: info.Name });
+      return new DaemonError(error.status, outdated.message);
+    }
     if (!info || !isVersionTooOld(info.ServerVersion)) return error;
     return new DaemonError(error.status, tooOldError([info.Name]).message);
   }

@@ -110,6 +110,7 @@ describe("templates", () => {
     sim.apply({ kind: { $case: "putCluster", value: { cluster, ifVersion: 0 } } }, putNode(old));
     const refusal = { code: "nodes_outdated", message: /node labels.*host-old/ };
     assert.throws(() => create({ hostname: "{{with .Node}}{{.Labels.zone}}{{end}}" }), refusal);
+    assert.throws(() => create({ env: ['A={{$n := .Node}}{{index $n.Labels "zone"}}'] }), refusal);
     assert.throws(() => createFile("createConfig", ZONE), refusal);
     create({ env: ["A={{.Service.Labels.zone}}"] });
   });

@@ -95,10 +95,11 @@ function checkField(data: unknown, path: readonly string[]): void {
 
 const isNodeLabel = ([object, field]: readonly string[]): boolean => object === "Node" && field === "Labels";
 
-/** Whether the text is a valid template that reads `.Node.Labels`. */
+/** Whether the text is a valid template that may read `.Node.Labels`, also through a variable that holds the node. */
 export function usesNodeLabels(text: string): boolean {
   try {
-    return text.includes("Labels") && templateUses(text).fields.some(isNodeLabel);
+    const mayRead = (path: readonly string[]): boolean => isNodeLabel(path) || path.join() === "Node";
+    return text.includes("Labels") && templateUses(text).fields.some(mayRead);
   } catch (error) {
     if (error instanceof TemplateError) return false;
     throw error;

@@ -25,6 +25,9 @@ export function decodeText(data: Uint8Array | string): string {
   return text.includes("\n") ? text : text.replaceAll("\r", "\n");
 }
 
+/** The last four bytes of a line of ASCII, read as UTF-16: a character of two printable bytes, and one that ends with LF. */
+const ASCII_READ_AS_UTF16 = /[\u2020-\u7E7E][\u0A0D\u0A20-\u0A7E]/;
+
 /**
  * The text of a file, or why it is not text. Invalid bytes are allowed in comments. NUL is not, because it shows that a part of
  * the file is UTF-16, and a comment would hide that part.
@@ -43,6 +46,9 @@ export function readText(
       text.indexOf("\0"),
       "contains a NUL character, as UTF-16 from PowerShell's >> does",
     );
+  const appended = typeof data === "string" || isUtf8(data) ? -1 : text.search(ASCII_READ_AS_UTF16);
+  if (appended >= 0)
+    return problemAt(text, appended, "is UTF-16 with a line of UTF-8, as a Unix shell's >> appends it");
   // valid UTF-8 may contain U+FFFD itself
   const hasInvalidBytes = text.includes("\uFFFD") && typeof data !== "string" && !isUtf8(data);
   const content = hasInvalidBytes ? withoutComments(text) : "";

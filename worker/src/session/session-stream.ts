@@ -1,4 +1,5 @@
 import { type Clock, type Logger, messageOf, type Random, replyTimeout, type Timer } from "@creel/shared";
+import { OLDEST_PEER_LEVEL } from "@creel/shared/features";
 import type {
   AgentMessage,
   Assignments,
@@ -34,7 +35,7 @@ export interface SessionHandlers {
   assign(assignments: Assignments): Promise<void>;
   /** The managers' addresses have changed. */
   onManagers(addrs: string[]): void;
-  /** The cluster's version, if the leader has stored one. */
+  /** The cluster's version. It is lower than before only in a cluster that was restored from a backup. */
   onClusterLevel?(level: number): void;
   onRole(role: NodeRole): void;
   onTrustedRoots(roots: string): void;
@@ -193,7 +194,7 @@ export class SessionStream {
 
   /** The leader confirms the session, or changes the heartbeat period or the cluster's version. */
   #welcome({ heartbeatPeriod, term, clusterLevel }: Welcome): void {
-    if (clusterLevel !== undefined) this.#options.handlers.onClusterLevel?.(clusterLevel);
+    this.#options.handlers.onClusterLevel?.(clusterLevel ?? OLDEST_PEER_LEVEL);
     this.#term = term;
     this.#heartbeatMs = heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
     this.#closeAfter(MAX_SILENT_PERIODS * this.#heartbeatMs);
