@@ -174,6 +174,9 @@ describe("services and the resources of their nodes", () => {
     const output = await on.ok("service", "update", "--force", "app");
     assert.match(output, /^app\n(\d of 2 tasks running, \d updated.*\n){1,2}verify: Service app converged$/);
 
+    await on.fails("service", "update", "--user", "nosuch", "--update-failure-action", "rollback", "app");
+    assert.match(await on.ok("restart", "app.1"), /converged$/, "an earlier rollback is not its failure");
+
     await cli().ok("run", "-d", "--name", "app", "busybox", "sleep", "1000");
     assert.match(await on.ok("stats", "--no-stream", "app"), /^CONTAINER ID/);
     assert.equal(await on.ok("kill", "app"), "app", "a container of this node comes first");

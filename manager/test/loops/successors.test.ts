@@ -47,6 +47,15 @@ describe("a successor that lacks only what its predecessor holds", () => {
       assert.equal(sim.state, "completed: v2 v2 v2");
     });
 
+  it("gets its node once a start-first update is changed to stop-first", () => {
+    const sim = cluster().create(3, { ...HOST_PORT, update: { parallelism: 1, order: "start-first" } });
+    forbidOverlap(sim);
+    sim.setImage("v2");
+    assert.equal(sim.state, "updating: v1 v1 v1");
+    sim.update({ update: { parallelism: 1, order: "stop-first" } });
+    assert.equal(sim.state, "completed: v2 v2 v2");
+  });
+
   it("keeps the named resource when its predecessor has ended", () => {
     const sim = cluster();
     const { status, description } = sim.view.node("a")!;
@@ -113,6 +122,7 @@ describe("a failed update", () => {
     ["rolls back if the only replica is down", 1, {}, "rollback_completed: v1"],
     ["rolls back if all replicas are down", 2, { update: { parallelism: 0 } }, "rollback_completed: v1 v1"],
     ["pauses while another replica serves", 2, {}, "paused: v1"],
+    ["rolls back if a host port is down on one node", 2, HOST_PORT, "rollback_completed: v1 v1"],
     ["pauses if the service has data", 1, VOLUME, "paused: "],
     ["goes on with the action continue", 1, { update: { failureAction: "continue" } }, "completed: "],
   ] as const;

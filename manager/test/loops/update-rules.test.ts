@@ -18,7 +18,7 @@ import { awaitsPorts, isLive, type TaskRecord } from "../../src/state/store/mod.
 import { MemberSim } from "../members/support.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 import { Sim } from "../support/sim.ts";
-import { aPort, aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 
 const CORE_LOOPS = ["nodes", "restart", "updater", "replicated", "global", "allocator", "scheduler"];
 
@@ -232,10 +232,11 @@ describe("an update", () => {
 
 describe("an update whose new task listens only on localhost", () => {
   /** Returns the status once the update has failed, and for how long the new task had run by then. */
-  function failure(replicas: number): [UpdateStatus, number] {
+  function failure(replicas: number, mode = "ingress"): [UpdateStatus, number] {
     const sim = new ListeningCluster();
     sim.listens.set("1", { open: [80] }).set("2", { loopback: [80] });
-    const endpoint = { mode: "", ports: [aPort(80, 8080, "host")] };
+    sim.apply(putNetwork(aNetwork("w0", "ingress", true)));
+    const endpoint = { mode: "", ports: [aPort(80, 8080, mode)] };
     const deploy = (image: string) =>
       sim.service(
         "web",
@@ -261,6 +262,9 @@ describe("an update whose new task listens only on localhost", () => {
     assert.deepEqual([state, insteadOfPause, ms], ["rollback_started", true, 45_000]);
     assert.match(cause ?? "", /localhost|127\.0\.0\.1/);
   });
+
+  it("rolls back if that leaves one node's host-mode port down", () =>
+    assert.equal(failure(2, "host")[0].state, "rollback_started"));
 
   it("pauses after 45 s if another replica serves the port", () => {
     const [{ state, portTrial, taskId }, ms] = failure(2);

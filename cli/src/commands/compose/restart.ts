@@ -30,7 +30,8 @@ async function run(context: Context, names: string[], o: StopOptions): Promise<v
     const params = { id: replica.service.ID, slot: String(replica.slot) };
     await client.call("POST /creel/services/:id/replicas/:slot/restart", { params });
     context.print(`Restarting ${nameOf(replica)}`);
-    await waitFor(context, [params.id], {});
+    // a restart never rolls back, so a completed rollback is that of an earlier update
+    await waitFor(context, [params.id], { rollback: true });
   }
   const services = named.flatMap(({ service, slot }) => (slot === undefined ? service : []));
   if (services.length === 0) return;

@@ -61,7 +61,7 @@ export function failureOfSlots(
   });
   const [first] = failures;
   if (!first || !exceedsFailureRatio(service, failures.length, slots.length)) return undefined;
-  return rollbackEndsOutage(view, service, now) ? { ...first, action: "rollback" } : first;
+  return rollbackEndsOutage(view, service, slots, now) ? { ...first, action: "rollback" } : first;
 }
 
 /** A rollback would stop a task that may be recovering or migrating its data. */

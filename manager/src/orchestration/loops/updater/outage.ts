@@ -2,10 +2,11 @@ import type { Millis } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isSameTask, MANAGED_PARTS } from "@creel/shared/spec-differences";
 import { sleepOf } from "../../../state/feature-state/mod.ts";
-import { type StoreView, type TaskRecord, writesData } from "../../../state/store/mod.ts";
+import { type StoreView, type TaskRecord, taskPorts, writesData } from "../../../state/store/mod.ts";
 import { backendTasks } from "../lost-tasks.ts";
 import { exitedOnItsOwn } from "../restart-policy.ts";
 import { updateSettings } from "../update-settings.ts";
+import type { SlotState } from "./slot-state.ts";
 
 const SAME_CONTAINER = [...MANAGED_PARTS, "credentials", "forceUpdate"] as const;
 
@@ -13,7 +14,12 @@ const SAME_CONTAINER = [...MANAGED_PARTS, "credentials", "forceUpdate"] as const
  * Whether a failed update would leave the service down if it paused, and a rollback would bring it back. With data it is never
  * certain that it would: the new version may be recovering the data, or have converted it.
  */
-export function rollbackEndsOutage(view: StoreView, service: Service, now: Millis): boolean {
+export function rollbackEndsOutage(
+  view: StoreView,
+  service: Service,
+  slots: SlotState[],
+  now: Millis,
+): boolean {
   const { spec, previousSpec, specVersion } = service;
   if (!previousSpec || writesData({ spec: spec.task }) || writesData({ spec: previousSpec.task }))
     return false;
@@ -22,7 +28,11 @@ export function rollbackEndsOutage(view: StoreView, service: Service, now: Milli
   const serves = (task: TaskRecord): boolean =>
     (task.specVersion !== specVersion || (task.runningSince > 0 && now - task.runningSince >= monitor)) &&
     !hasStoppedListening(task);
-  if (backendTasks(view, service).some(serves)) return false;
+  // a host-mode port is served by one replica, for which no other can stand in
+  const hasLostHostPort =
+    taskPorts(previousSpec.endpoint?.ports ?? []).host.length > 0 &&
+    slots.some(({ old, isReplaced }) => old.length === 0 && !isReplaced);
+  if (!hasLostHostPort && backendTasks(view, service).some(serves)) return false;
   return sleepOf(view, service.id) !== undefined || lastWorkingTask(view, service) !== undefined;
 }
 

@@ -16,6 +16,7 @@ import {
   isPaused,
   isReplicated,
   isUpdating,
+  occupiesNode,
   type StoreView,
   type TaskRecord,
   taskPorts,
@@ -26,6 +27,7 @@ import { type Loop, type LoopContext, type LoopResult, mergeResults } from "../l
 import { memberWait, rosterOf } from "../member-stops.ts";
 import { withoutPendingPorts } from "../readiness/moved-ports.ts";
 import { slotsOf } from "../slots.ts";
+import { updateStopFirst } from "../successors.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "../update-settings.ts";
 import { failureOfKeptTasks, failureOfSlots, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
 import {
@@ -166,6 +168,7 @@ function updateSlots(
   const wasOutOfRotation = settings.oldWasOutOfRotation && slots.every(({ isReplaced }) => isReplaced);
   const actions = [
     ...createTasks(service.id, replacement, cause),
+    ...(settings.startFirst ? [] : slots).flatMap((slot) => withChangedOrder(service, slot, newId)),
     ...stopTasks(stop, wasOutOfRotation ? { ...cause, wasOutOfRotation } : cause),
   ];
   const timeouts = slots.map((s) => s.waitsUntil).filter((until) => until > now);
@@ -174,6 +177,15 @@ function updateSlots(
     ...timeouts,
   ]);
   return { actions, wakeAt: next };
+}
+
+/** A task that was created to start first, and has found no room beside the old one, cannot take that one's place. */
+function withChangedOrder(service: Service, { replacement, old }: SlotState, newId: () => string): Action[] {
+  const predecessor = old.find(occupiesNode);
+  const startsFirst = replacement?.desiredState === TaskState.TASK_STATE_RUNNING;
+  return predecessor && startsFirst && isUnplaced(replacement)
+    ? updateStopFirst(service, replacement, predecessor, newId())
+    : [];
 }
 
 /**
