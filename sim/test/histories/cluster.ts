@@ -80,6 +80,7 @@ export class Cluster {
   async #run({ actor, words: [verb, ...args] }: Step, print: (line: string) => void): Promise<number> {
     const { world } = this;
     const named = world.machines.find(({ name }) => name === actor);
+    if (!named && actor.startsWith("node")) return 1;
     // Alice uses the first manager, and Bob the last.
     const machine = named ?? world.machines.filter(isManager).at(actor === "alice" ? 0 : -1)!;
     if (verb === "creel") {
