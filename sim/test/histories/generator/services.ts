@@ -40,6 +40,7 @@ export function createService(d: Draft): void {
 function changeSetting(d: Draft): void {
   const option = d.pick(
     ...settings(d),
+    `--restart-delay=${d.int(1, 4)}s`,
     `--label-add=team=${d.serial()}`,
     `--constraint-add=${d.constraint()}`,
     "--placement-pref-add=spread=node.labels.zone",

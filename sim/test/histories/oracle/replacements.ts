@@ -15,8 +15,8 @@ import {
   stepsOn,
 } from "./facts.ts";
 
-const OTHER_OPTIONS = /^(detach|replicas|label-|update-|rollback-|constraint-|placement-pref-)/;
-const OTHER_KEYS = /^deploy\.(replicas|placement|update_config|rollback_config|labels\.team)/;
+const OTHER_OPTIONS = /^(detach|replicas|label-|update-|rollback-|restart-|constraint-|placement-pref-)/;
+const OTHER_KEYS = /^deploy\.(replicas|placement|restart_policy|update_config|rollback_config|labels\.team)/;
 
 /** What a checkout says about a service's container. */
 function containerIn({ checkout }: Outcome, service: string): string {
@@ -55,7 +55,10 @@ export function replacements(): Checker {
       if (!check) continue;
       unchanged.add(name);
       const isRebalanced = round.started.some((each) => each.service === name && each.isRebalanced);
-      if (round.before.isSettled && isSteady(before) && !changesNodes(round) && !isRebalanced)
+      // unlike scaling, an update resumes one that is paused
+      const isAtRest =
+        check === "1-replaced-by-scale" ? before.serving.length === before.running.length : isSteady(before);
+      if (round.before.isSettled && isAtRest && !changesNodes(round) && !isRebalanced)
         report(check, whyReplaced(round, before, after));
     }
     for (const name of deployed.keys()) if (!unchanged.has(name)) deployed.delete(name);
