@@ -1,3 +1,4 @@
+import type { Commit } from "@creel/shared/api/stacks";
 import type { Command } from "commander";
 import { Exit, errorText } from "./error.ts";
 import type { GlobalOptions } from "./global-options.ts";
@@ -5,7 +6,15 @@ import { Client } from "./rest/client.ts";
 import { resolveHost } from "./rest/host.ts";
 import type { StackEnvironment } from "./stack-environment.ts";
 import { terminalText } from "./terminal-text.ts";
-import type { Workstation } from "./workstation.ts";
+
+/** The user's shell and git checkout, in which a command finds its project. */
+export interface Workstation {
+  env: NodeJS.ProcessEnv;
+  /** The working directory. */
+  folder: string;
+  commitOf(folder: string): Promise<Commit | undefined>;
+  repositoryOf(folder: string): string | undefined;
+}
 
 /** The context that is passed to a command's action. */
 export interface Context {

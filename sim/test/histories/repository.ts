@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Workstation } from "../../../cli/src/workstation.ts";
+import type { Workstation } from "../../../cli/src/context.ts";
 import { splitPair } from "./history.ts";
 
 export const STACK = "shop";

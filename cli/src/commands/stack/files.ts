@@ -15,8 +15,8 @@ import { environmentOption } from "../../environments/option.ts";
 import { UnnamedEnvironment } from "../../error.ts";
 import { readFileOrStdin } from "../../options/files.ts";
 import { collect } from "../../options/values.ts";
-import { workstationOf } from "../../workstation.ts";
 import { stackFilter } from "./objects.ts";
+import { workstationOf } from "./workstation.ts";
 
 /** Options that select a stack and its files. */
 export interface FileOptions {

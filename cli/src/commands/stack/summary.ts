@@ -18,8 +18,8 @@ import { engineMount } from "../../policy.ts";
 import { confirm } from "../../prompt.ts";
 import { addressOf } from "../../rest/address.ts";
 import type { Client } from "../../rest/client.ts";
-import { workstationOf } from "../../workstation.ts";
 import type { PreparedDeployment } from "./prepared.ts";
+import { workstationOf } from "./workstation.ts";
 
 /** Effects of a deployment that the user may not expect. */
 export interface Summary {

@@ -15,7 +15,7 @@ import type { StackEnvironment } from "../../../stack-environment.ts";
 import { contextOf } from "../environment.ts";
 import { ImageLookups, type ImageOptions, imageOnManager, tagForStack } from "../images.ts";
 import { findServices } from "../objects.ts";
-import { commitOf } from "./commit.ts";
+import { workstationOf } from "../workstation.ts";
 
 /** The source or target of a promotion. */
 type Side = Pick<Context, "client" | "warn"> & { environment: StackEnvironment };
@@ -45,7 +45,7 @@ export async function promote(
   const choice = chooseImages({ ...other, images }, environment.stack, stack.model, keys);
   for (const warning of choice.warnings) warn(warning);
   if (choice.built.size > 0) warnOfBuildDifferences(source, stack, keys);
-  const localCommit = await commitOf(stack.folder);
+  const localCommit = await workstationOf(context).commitOf(stack.folder);
   if (commit && localCommit && commit.ID !== localCommit.ID)
     warn(
       `WARNING: the images of ${o.from} are from commit ${shortCommit(commit)}, and your compose files from ${shortCommit(localCommit)}`,
