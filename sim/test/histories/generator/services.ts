@@ -51,8 +51,11 @@ function changeSetting(d: Draft): void {
 
 function scaleDown(d: Draft): void {
   const [name, replicas] = [anyService(d), d.int(3, 5)];
+  // a new node gets either the highest numbers, or no replica
+  const joins = d.pick("before", "after", "never");
+  if (joins === "before") addWorker(d);
   d.creel(`service scale ${name}=${replicas}`);
-  if (d.chance(0.3)) addWorker(d);
+  if (joins === "after") addWorker(d);
   d.creel(`service scale ${name}=${d.int(2, replicas - 1)}`);
 }
 
