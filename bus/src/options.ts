@@ -26,9 +26,9 @@ export interface BusOptions {
   cluster: string;
   publish: Source[];
   statsIntervalMs: number;
-  /** Limits of the stream; an age of 0 means that Creel creates none. */
-  maxAgeMs: number;
-  maxBytes: number;
+  /** Limits of the stream; undefined leaves an existing stream's as it is. An age of 0 means that Creel creates none. */
+  maxAgeMs: number | undefined;
+  maxBytes: number | undefined;
   /** Copies of the stream in a NATS cluster; 0 leaves the number as it is. */
   replicas: number;
 }
@@ -44,8 +44,9 @@ export const BUS_OPTIONS: Record<string, string> = {
   cluster: "The name for subjects, the same on all nodes. By default the cluster's id.",
   publish: "`events`, `logs`, `stats`, separated by commas. By default all.",
   "stats-interval": "The time between two messages with stats, by default `10s`.",
-  "max-age": "How long the stream keeps messages, by default `24h`. With `0`, creeld creates no stream.",
-  "max-size": "The size of the stream, by default `1g`.",
+  "max-age":
+    "How long the stream keeps messages; a new stream gets `24h`. With `0`, creeld creates no stream.",
+  "max-size": "The size of the stream; a new stream gets `1g`.",
   replicas: "How many servers of a NATS cluster store the stream, from 1 to 5. By default one.",
 };
 const NAMES = Object.keys(BUS_OPTIONS);
@@ -61,6 +62,7 @@ export function busOptions(urls: string, entries: string[]): BusOptions {
     given.set(name, entry.slice(at + 1));
   }
   const file = (name: (typeof FILES)[number]) => given.get(name) ?? "";
+  const [maxAge, maxSize] = [given.get("max-age"), given.get("max-size")];
   const options = {
     ...serversOf(urls),
     creds: file("creds"),
@@ -71,8 +73,8 @@ export function busOptions(urls: string, entries: string[]): BusOptions {
     cluster: given.get("cluster") ?? "",
     publish: sourcesOf(given.get("publish") ?? SOURCES.join()),
     statsIntervalMs: duration("stats-interval", given.get("stats-interval") ?? "10s"),
-    maxAgeMs: duration("max-age", given.get("max-age") ?? "24h"),
-    maxBytes: size(given.get("max-size") ?? "1g"),
+    maxAgeMs: maxAge === undefined ? undefined : duration("max-age", maxAge),
+    maxBytes: maxSize === undefined ? undefined : size(maxSize),
     replicas: replicasOf(given.get("replicas")),
   };
   if ((options.tlscert === "") !== (options.tlskey === ""))

@@ -6,6 +6,8 @@ import { matches, PREFIX } from "./subjects.ts";
 /** The JetStream stream that keeps all messages. */
 export const STREAM = "creel";
 const ALL = `${PREFIX}.>`;
+/** The limits of a stream that Creel creates, unless the options set others. */
+const DEFAULT_LIMITS: Partial<StreamConfig> = { max_age: nanos(24 * 3_600_000), max_bytes: 2 ** 30 };
 /** JetStream's default. It may not exceed the stream's maximum age. */
 const DUPLICATE_WINDOW_MS = 120_000;
 
@@ -57,10 +59,10 @@ export async function jetStream(connection: NatsConnection): Promise<JetStreamMa
   }
 }
 
-/** Creates the stream, or applies changed settings. Throws while JetStream is temporarily unavailable. */
+/** Creates the stream, or applies the limits that the options set. Throws while JetStream is temporarily unavailable. */
 export async function ensureStream(connection: NatsConnection, options: StreamOptions): Promise<History> {
   try {
-    const manager = options.maxAgeMs > 0 ? await jetStream(connection) : undefined;
+    const manager = options.maxAgeMs === 0 ? undefined : await jetStream(connection);
     return manager ? await configure(manager, options) : { subjects: [], problem: "" };
   } catch (error) {
     if (!isDenied(error)) throw error;
@@ -70,14 +72,14 @@ export async function ensureStream(connection: NatsConnection, options: StreamOp
 
 async function configure(manager: JetStreamManager, options: StreamOptions): Promise<History> {
   const settings: Partial<StreamConfig> = {
-    max_age: nanos(options.maxAgeMs),
-    max_bytes: options.maxBytes,
+    ...(options.maxAgeMs !== undefined && { max_age: nanos(options.maxAgeMs) }),
+    ...(options.maxBytes !== undefined && { max_bytes: options.maxBytes }),
     ...(options.replicas > 0 && { num_replicas: options.replicas }),
   };
   const info = await manager.streams.info(STREAM).catch((error: unknown) => {
     if (codeOf(error) !== NOT_FOUND) throw error;
   });
-  if (!info) return await create(manager, settings);
+  if (!info) return await create(manager, { ...DEFAULT_LIMITS, ...settings });
   const { config } = info;
   const history: History = { subjects: config.subjects ?? [], problem: "" };
   if (Object.entries(settings).every(([key, value]) => config[key as keyof StreamConfig] === value))
@@ -88,7 +90,7 @@ async function configure(manager: JetStreamManager, options: StreamOptions): Pro
   try {
     await manager.streams.update(STREAM, {
       ...settings,
-      duplicate_window: Math.min(window, nanos(options.maxAgeMs)),
+      ...(settings.max_age !== undefined && { duplicate_window: Math.min(window, settings.max_age) }),
     });
     return history;
   } catch (error) {

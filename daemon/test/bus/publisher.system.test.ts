@@ -312,6 +312,23 @@ describe("the publisher", () => {
     }
   });
 
+  it("creates a stream with default limits, and changes only those that are set in an existing one", async () => {
+    await server.start(jetStream());
+    const limitsWith = async (...options: string[]) => {
+      const bus = publisher(server.address, ...options);
+      await sent(bus, "creel.c.end", "a");
+      assert.equal(bus.problem, "");
+      const { config } = await manage(server.address, ({ streams }) => streams.info("creel"));
+      return [config.max_age / nanos(86_400_000), config.max_bytes, config.duplicate_window];
+    };
+    assert.deepEqual(await limitsWith(), [1, 2 ** 30, nanos(120_000)]);
+    const own = { max_age: nanos(90 * 86_400_000), max_bytes: -1, duplicate_window: nanos(5_000) };
+    await manage(server.address, ({ streams }) => streams.update("creel", own));
+    assert.deepEqual(await limitsWith(), [90, -1, nanos(5_000)]);
+    assert.deepEqual(await limitsWith("max-size=1m"), [90, 2 ** 20, nanos(5_000)]);
+    assert.deepEqual(await limitsWith("max-age=7d"), [7, 2 ** 20, nanos(5_000)]);
+  });
+
   it("hands its events to the next publisher, once a wrong password is corrected", async () => {
     await server.start(`${jetStream()}\nauthorization { user: ann, password: right }`);
     const [file, logger] = [join(dir, "unsent.json"), createLogger("fatal")];
