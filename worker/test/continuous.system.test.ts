@@ -94,7 +94,7 @@ describe("continuous backups on a node", () => {
     const unset = (value: string) => ({ value, isFixed: false });
     const changes = (slots: State["slots"], request = {}, more = {}, free = 2 ** 32) =>
       reconcileStatements(
-        { position: "1/0", limit: unset("100"), standbys: unset(""), slots, ...more } as State,
+        { position: "1/0", limit: unset("100"), standbys: unset(""), slots, lostSlots: [], ...more } as State,
         OfferLog.fromPartial({ of: { chain: { id: "a", layout } }, ...request }),
         free,
       ).join("; ");
@@ -104,6 +104,10 @@ describe("continuous backups on a node", () => {
     );
     assert.equal(changes({}), "");
     assert.match(changes({ creel_log_a: null }), /drop.*create/);
+    assert.match(
+      changes({ creel_log_a: "0/10" }, { stored: 255 }, { lostSlots: ["creel_log_a"] }),
+      /^select pg_drop.*_a'\); select pg_create.*_a', true\)$/,
+    );
     assert.match(changes({ creel_log_a: "0/10" }, { stored: 255 }), /advance\('creel_log_a', '0\/FF'\)$/);
     assert.match(
       changes({ creel_log_a: "0/10" }, { stored: 255 }, {}, 2 ** 20),

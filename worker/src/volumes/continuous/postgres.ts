@@ -37,6 +37,7 @@ const STATE = `select json_build_object(
   'oldest', (select min(name) from pg_ls_waldir() where name ~ ('^' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8) || '.{16}$')),
   'tablespaces', (select count(*) from pg_tablespace where pg_tablespace_location(oid) like '/%'),
   'limit', ${setting("max_slot_wal_keep_size")}, 'standbys', ${setting("synchronous_standby_names")},
+  'lostSlots', array(select slot_name from pg_replication_slots where wal_status = 'lost'),
   'slots', (select coalesce(json_object_agg(slot_name, restart_lsn), '{}') from pg_replication_slots where slot_name ~ '^${SLOT_PREFIX}[0-9a-f]+$'))`;
 const WAL_PROGRESS_QUERY =
   `select extract(epoch from statement_timestamp()), pg_current_wal_flush_lsn(), pg_current_wal_insert_lsn(),
@@ -59,6 +60,8 @@ export interface State {
   standbys: { value: string; isFixed: boolean };
   /** Creel's replication slots and their restart LSNs; null once a slot has exceeded the limit. */
   slots: Record<string, string | null>;
+  /** The slots that the server has invalidated, for any reason. One that was idle for too long keeps its restart LSN. */
+  lostSlots: string[];
 }
 
 const hex = (value: number, digits = 0): string => value.toString(16).toUpperCase().padStart(digits, "0");
@@ -125,7 +128,7 @@ export function reconcileStatements(state: State, request: OfferLog, free: numbe
     ...Object.keys(state.slots).flatMap((name) => (request.end || name !== slot ? drop(name) : [])),
   ];
   const create = `select pg_create_physical_replication_slot('${slot}', true)`;
-  const restartLsn = state.slots[slot];
+  const restartLsn = state.lostSlots.includes(slot) ? null : state.slots[slot];
   // a chain has a layout once it has had a slot; a new slot would hide the gap in its WAL
   if (request.end || (restartLsn === undefined && layout)) return statements;
   if (!restartLsn) return [...statements, ...(restartLsn === null ? [drop(slot)] : []), create];
