@@ -111,12 +111,17 @@ describe("nothing is reported as healthy from state that may be out of date:", f
     assert.doesNotMatch((await run(cluster, "alice: creel status")).output, /All is well/);
   });
 
-  expectedToFail("alert ls, about a receiver whose only delivery has failed", async () => {
+  it("alert ls, about a receiver whose only delivery has failed", async () => {
     using cluster = new Cluster(1, ONE_NODE);
     await cluster.world.setUp();
     await succeed(cluster, "alice: creel alert add --name=ops http://ops.example/");
     cluster.world.webhookError = "connection refused";
     assert.match((await run(cluster, "alice: creel alert test")).output, /connection refused/);
-    return !/\bok\b/.test((await run(cluster, "alice: creel alert ls")).output);
+    assert.match((await run(cluster, "alice: creel alert ls")).output, /^ops .* connection refused$/m);
+    cluster.world.webhookError = undefined;
+    assert.match(
+      (await run(cluster, "alice: creel alert test \n alice: creel alert ls")).output,
+      /^ops .* ok$/m,
+    );
   });
 });

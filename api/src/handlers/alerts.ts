@@ -82,9 +82,17 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
 
   rest.add("POST /creel/alerts/test", "admin:alert", async ({ query }) => {
     const [view, name] = [await currentView(), text(query, "name")];
-    return await (await cluster.requireManager()).features.alerts.test(
-      name === "" ? view.of(ALERT_RECEIVERS).list() : [findReceiver(view, name)],
-    );
+    const receivers = name === "" ? view.of(ALERT_RECEIVERS).list() : [findReceiver(view, name)];
+    const results = await (await cluster.requireManager()).features.alerts.test(receivers);
+    for (const [i, receiver] of receivers.entries()) {
+      const error = results[i]?.Error ?? "";
+      if (error === receiver.error) continue;
+      // The result still goes to the client if a delivery has changed the receiver meanwhile, or the leader refuses.
+      await cluster
+        .control(write([ALERT_RECEIVERS.put({ ...receiver, error }, receiver.meta?.version)]))
+        .catch(() => {});
+    }
+    return results;
   });
 
   rest.add("POST /creel/alerts/silences", "admin:alert", async (request) => {

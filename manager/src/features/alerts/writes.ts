@@ -11,7 +11,8 @@ const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
 /** Validates users' writes of receivers and silences. */
 export const ALERT_WRITES: WriteCheck[] = [
-  writable(ALERT_RECEIVERS, ({ id, url, format }, _, { view }) => {
+  writable(ALERT_RECEIVERS, ({ id, url, format }, stored, { view }) => {
+    if (stored?.url === url && stored.format === format) return;
     if (format === "email") parseSmtpUrl(url);
     else if (!/^https?:$/.test(URL.parse(url)?.protocol ?? ""))
       throw invalid(
