@@ -157,6 +157,7 @@ impl<'a> ArchiveWriter<'a> {
         let attributes: Vec<_> = attributes
             .into_iter()
             .filter(|(key, _)| !key.starts_with(b"trusted.overlay.") && !key.starts_with(b"security.selinux"))
+            .filter(|(key, _)| !copy::is_creels(key))
             .collect();
         if kind != FileType::Directory && stat.st_nlink > 1 {
             if let Some(first) = self.links.get(&(stat.st_dev, stat.st_ino)).cloned() {

@@ -56,6 +56,11 @@ pub fn xattrs(path: &Path, follow: bool) -> rustix::io::Result<Vec<(Vec<u8>, Vec
     Ok(found)
 }
 
+/// Whether Creel keeps its own records in this attribute, such as the lineage of a volume. Archives never carry those.
+pub(crate) fn is_creels(attribute: &[u8]) -> bool {
+    attribute.starts_with(b"trusted.creel.")
+}
+
 /// [`xattrs`] of an open file. Most have none, which the descriptor tells without the lookup of a path in /proc.
 pub fn file_xattrs(file: impl AsFd) -> rustix::io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     match rustix::fs::flistxattr_query(&file) {

@@ -139,6 +139,7 @@ impl Unpacker {
         // Archives cannot set overlay's attributes: redirects and opaque marks are only created from whiteouts.
         meta.xattrs
             .retain(|(k, _)| !k.starts_with(b"trusted.overlay.") && !k.starts_with(b"user.overlay."));
+        meta.xattrs.retain(|(key, _)| !crate::copy::is_creels(key));
         if let Some((uid, gid)) = self.placement.owner {
             (meta.uid, meta.gid) = (uid, gid);
         }

@@ -140,3 +140,28 @@ fn keep_kind_rejects_overwriting_a_directory_with_a_file() {
         "it is no layer: the name means nothing"
     );
 }
+
+const MARK: &str = "trusted.creel.lineage";
+
+#[test]
+fn an_archive_neither_has_nor_changes_creels_marks() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    fs::create_dir(&data).unwrap();
+    for name in [MARK, "trusted.own"] {
+        rustix::fs::setxattr(&data, name, b"old", rustix::fs::XattrFlags::empty()).unwrap();
+    }
+    let root = File::open(dir.path()).unwrap().into();
+    let mut archive = Vec::new();
+    write_archive(&root, OsStr::new("data"), Path::new("data"), None, &mut archive).unwrap();
+    let text = String::from_utf8_lossy(&archive);
+    let emitted = (text.contains(MARK), text.contains("trusted.own"));
+
+    let attributes: [(&str, &[u8]); 2] = [(MARK, b"new"), ("trusted.own", b"new")];
+    let archive = Layer::new().xattr_dir("data", &attributes).finish();
+    place(&root, &Placement::default(), &mut &archive[..]).unwrap();
+    let mut stored = creel_storage::xattrs(&data, false).unwrap();
+    stored.retain(|(name, _)| name.starts_with(b"trusted."));
+    let values: Vec<_> = stored.iter().map(|(_, value)| value.as_slice()).collect();
+    assert_eq!((emitted, values), ((false, true), vec![&b"old"[..], b"new"]));
+}
