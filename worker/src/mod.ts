@@ -42,6 +42,7 @@ export { nodeStacksService } from "./stacks/service.ts";
 export { StackTags } from "./stacks/stack-tags.ts";
 export { GATEWAY_BRIDGE } from "./tasks/spec.ts";
 export { expandTemplates } from "./tasks/templates.ts";
+export { markIfUnknown } from "./volumes/lineage.ts";
 export { setProgramLauncher } from "./volumes/programs.ts";
 export { recoverVolumes, serveVolumes } from "./volumes/service.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

@@ -31,7 +31,8 @@ export interface WorkerOptions {
   /** Without it, the node starts nothing after a boot until there is a leader. */
   storage?: AssignmentStorage;
   hostPaths?: HostPaths;
-  places?: Pick<Places, "require" | "poll">;
+  places?: Pick<Places, "require" | "poll" | "localPathOf">;
+  markData?: TaskEnvironment["markData"];
   proxy?: HttpProxy;
   /** Without them, no service fails over from this node. */
   leases?: LeaseKeeperPorts;
@@ -117,6 +118,7 @@ export function startWorker(options: WorkerOptions): Worker {
     files: options.files,
     hostPaths: options.hostPaths,
     places: options.places,
+    markData: options.markData,
     proxy,
     clock,
     logger,

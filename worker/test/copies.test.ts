@@ -1,6 +1,6 @@
 // A node's steps on lineages and copies, in a temporary directory.
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError, createLogger, seededRandom, systemClock } from "@creel/shared";
@@ -86,6 +86,13 @@ if [ $# = 3 ]; then [ ! -e "$2.$3" ] || cat "$2.$3"; else [ ! -e "$2.full" ] && 
       assert.deepEqual(await readLineage(context, data), { ...advanced, chosenAt: now });
       await markAsChosen(context, data, snapshot);
       assert.deepEqual(await readLineage(context, data), { ...snapshot, chosenAt: now });
+    });
+
+    it("is unknown, and never older, once its mark has gone", async () => {
+      const copy = headOf(await lineageOf(data, true));
+      rmSync(`${data}.trusted.creel.lineage`);
+      assert.equal(relationTo(await lineageOf(data), copy), "unrelated");
+      assert.equal(relationTo(await lineageOf(data, true), copy), "unrelated");
     });
 
     it("of a single file is its own, and leaves the file unchanged", async () => {

@@ -3,13 +3,18 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createLogger, systemClock } from "@creel/shared";
+import { createLogger, seededRandom, systemClock } from "@creel/shared";
+import { LineageStep } from "@creel/shared/gen/cluster/v1/lineage.ts";
+import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { headOf, relationTo } from "@creel/shared/lineage";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { diskOf, Places } from "../src/mod.ts";
 import type { TaskEnvironment } from "../src/tasks/environment.ts";
-import { checkMountDisks } from "../src/tasks/places.ts";
+import { checkMountDisks, markMountedData } from "../src/tasks/places.ts";
+import type { StepContext } from "../src/volumes/environment.ts";
+import { doLineageStep, markIfUnknown, readLineage } from "../src/volumes/lineage.ts";
 
 describe("the disk check of a volume or directory, on real disks", () => {
   let dir: string;
@@ -161,6 +166,38 @@ describe("the disk check of a volume or directory, on real disks", () => {
       assert.deepEqual([condition, full?.percent, full?.inodes], ["ok", 100, inodes]);
       await places.require(path, "write");
     });
+
+  it("reports a full disk although the directory on it was deleted", async () => {
+    sh("cd my*; rmdir db; cat /dev/zero > full || true");
+    assert.equal((await reported())?.full?.percent, 100);
+  });
+
+  it("marks written data at its first mount: its snapshot is older, and rsync's import is unknown", async () => {
+    const engineBinary = join(import.meta.dirname, "../../build/native/creel-engine");
+    const context = {
+      ...{ places, engineBinary, clock: systemClock, random: seededRandom(1) },
+      ...{ logger: createLogger("silent"), signal: new AbortController().signal },
+      markData: (each: string) => markIfUnknown(context, each),
+    } as unknown as StepContext & TaskEnvironment;
+    const other = join(dir, "other");
+    const mounts = [
+      { type: "bind", source: path },
+      { type: "bind", source: other, readOnly: true },
+    ];
+    const mount = () => markMountedData(context, Task.fromPartial({ spec: { container: { mounts } } }));
+    await mount();
+    sh("cp -a my*/db snapshot");
+    const step = LineageStep.fromPartial({ places: [{ name: path }], advance: true });
+    const copy = headOf((await doLineageStep(context, step))[path] ?? assert.fail());
+    const relation = async (of = path) => relationTo(await readLineage(context, of), copy);
+    await mount();
+    assert.deepEqual([await relation(), await relation(join(dir, "snapshot"))], ["descends", "older"]);
+    assert.equal((await readLineage(context, other)).origin, 0);
+    sh("touch other/file; rsync -aAX other/ my*/db/");
+    assert.equal(await relation(), "unrelated");
+    await mount();
+    assert.equal(await relation(), "unrelated");
+  });
 
   it("allows a directory to be deleted on its disk, and remembers that a task started on it empty", async () => {
     sh("rmdir my*/db");

@@ -6,6 +6,7 @@ import {
   dispatcherConnector,
   leasePorts,
   MigratedLayers,
+  markIfUnknown,
   RenewerProcess,
   sentFileWriter,
   startWorker,
@@ -93,6 +94,8 @@ export function startMemberWorker(
     files: sentFileWriter(engine, `${dependencies.dataRoot}/sent-files`),
     storage: member.storage,
     places: dependencies.places,
+    markData: (path, signal) =>
+      markIfUnknown({ engineBinary: dependencies.volumes.engineBinary, clock, logger, signal }, path),
     hostPaths: dependencies.hostPaths,
     proxy,
     leases: {

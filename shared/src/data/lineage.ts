@@ -5,7 +5,7 @@
 // | descends  | has passed through the copy's generation        | is overwritten | -                                   |
 // | older     | has returned to an earlier generation           | is kept        | a problem, unless an operator chose |
 // | diverged  | did that, and has advanced since                | is kept        | a problem, unless an operator chose |
-// | unrelated | has another origin, or has forgotten the branch | is kept        | a risk                              |
+// | unrelated | has no mark, another origin, or a cut history   | is kept        | a risk                              |
 
 import type { Generation, Lineage } from "../gen/creel/cluster/v1/lineage.ts";
 import type { Millis } from "../time/clock.ts";
@@ -26,7 +26,7 @@ export function headOf({ origin, branches }: Lineage): Generation {
 }
 
 export function relationTo(lineage: Lineage | undefined, copy: Generation): Relation {
-  // the disk cannot store a lineage, and its directories may lack a stable creation time too
+  // the disk cannot store a lineage
   if (copy.number === 0) return "descends";
   if (lineage?.origin !== copy.origin) return "unrelated";
   const { branches } = lineage;

@@ -68,15 +68,14 @@ export function isDiskError(error: unknown): boolean {
   return ["EIO", "ENODEV", "ESTALE", "ENOTCONN"].includes((error as NodeJS.ErrnoException).code ?? "");
 }
 
-/** Undefined unless the disk is nearly full of bytes or inodes, as `df` counts them. */
+/** Undefined unless the disk of the path, or of its nearest parent, is nearly full of bytes or inodes, as `df` counts them. */
 export async function checkDiskUsage(
   path: string,
   before: FullDisk | undefined,
   now: Millis,
 ): Promise<FullDisk | undefined> {
-  const usage = await statfs(path).catch(unless("ENOENT"));
-  if (!usage) return undefined;
-  const { blocks, bfree, bavail, files, ffree } = usage;
+  await using directory = await openNearest(path, O_PATH);
+  const { blocks, bfree, bavail, files, ffree } = await statfs(`/proc/self/fd/${directory.fd}`);
   const ofBytes = (blocks - bfree) / (blocks - bfree + bavail) || 0;
   const ofInodes = (files - ffree) / files || 0;
   const percent = Math.ceil(100 * Math.max(ofBytes, ofInodes));

@@ -90,6 +90,11 @@ export class Places {
     return latest?.disk?.mountPoint === disk?.mountPoint ? disk : undefined;
   }
 
+  /** Where a place's files are, unless they are on a network file system, which may hang. */
+  async localPathOf(name: string): Promise<string | undefined> {
+    return this.#records.get(name)?.disk?.isShared ? undefined : await this.#pathOf(name);
+  }
+
   /** Whether a task has started on the place while it was empty, since the given time. */
   wasStartedEmpty(name: string, since: Millis): boolean {
     return (this.#records.get(name)?.emptyAt ?? 0) > since;

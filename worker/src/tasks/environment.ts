@@ -17,7 +17,9 @@ export interface TaskEnvironment {
   engine: Engine;
   files?: FileWriter | undefined;
   hostPaths?: HostPaths | undefined;
-  places?: Pick<Places, "require"> | undefined;
+  places?: Pick<Places, "require" | "localPathOf"> | undefined;
+  /** Gives the data at this path a lineage, unless it has one. */
+  markData?: ((path: string, signal: AbortSignal) => Promise<void>) | undefined;
   proxy?: HttpProxy | undefined;
   clock: Clock;
   logger: Logger;

@@ -1,6 +1,7 @@
 import { isCreelError, messageOf } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { classifyPath, dataMounts } from "@creel/shared/mount-kinds";
 import { accessOf, placeNameOf } from "@creel/shared/places";
 import { isTemplate, policyOfTask } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
@@ -18,17 +19,8 @@ export async function checkMountDisks(
   const policy = task && policyOfTask(task);
   if (!places || policy?.data.isCache) return undefined;
   const user = task && { serviceId: task.serviceId, hasStandby: policy?.standby !== undefined };
-  const nameOf = (mount: Mount): string | undefined => {
-    if (!task || !isTemplate(mount.source)) return placeNameOf(mount);
-    try {
-      return placeNameOf({ ...mount, source: expandName(mount.source, context(task), "mount source") });
-    } catch {
-      // Creating the container reports an invalid template.
-      return undefined;
-    }
-  };
   for (const mount of mounts) {
-    const name = nameOf(mount);
+    const name = nameOf(context, mount, task);
     try {
       if (name !== undefined) await places.require(name, accessOf(mount), user);
     } catch (error) {
@@ -38,4 +30,37 @@ export async function checkMountDisks(
     }
   }
   return undefined;
+}
+
+/** Marks the data that a started task writes, if backups or standby copies can have it. */
+export async function markMountedData(
+  { places, markData, context, logger, signal }: TaskEnvironment,
+  task: Task,
+): Promise<void> {
+  if (!places || !markData || policyOfTask(task).data.isCache) return;
+  for (const mount of dataMounts(task.spec.container.mounts)) {
+    const name = nameOf(context, mount, task);
+    if (name === undefined || classifyPath(name).isProtected) continue;
+    try {
+      const path = await places.localPathOf(name);
+      if (path !== undefined) await markData(path, signal);
+    } catch (error) {
+      // its first copy marks it too
+      logger.debug({ name, error: messageOf(error) }, "cannot mark a task's data");
+    }
+  }
+}
+
+function nameOf(
+  context: TaskEnvironment["context"],
+  mount: Mount,
+  task: Task | undefined,
+): string | undefined {
+  if (!task || !isTemplate(mount.source)) return placeNameOf(mount);
+  try {
+    return placeNameOf({ ...mount, source: expandName(mount.source, context(task), "mount source") });
+  } catch {
+    // Creating the container reports an invalid template.
+    return undefined;
+  }
 }

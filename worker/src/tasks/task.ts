@@ -23,7 +23,7 @@ import {
   type TaskFailure,
   type TaskOutcome,
 } from "./outcomes.ts";
-import { checkMountDisks } from "./places.ts";
+import { checkMountDisks, markMountedData } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
@@ -231,6 +231,7 @@ export class TaskRunner {
       outcome = await throttled(() => this.#start());
     }
     if (outcome) return outcome;
+    if (!this.hadEnded && this.#hasPlaces) void markMountedData(this.#env, this.#task);
     const supervision = new Supervision(this.#env, this.#containerId, {
       task: () => this.#task,
       state: () => this.#state,

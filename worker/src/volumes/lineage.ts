@@ -1,5 +1,6 @@
 // Stores a place's lineage in an extended attribute of its directory, where `initdb` does not see it and `rm -rf *` leaves it.
 // rsync and restic copy it with the data. A single file has it on its parent, since a change of the file would count as a write.
+// Data gets this mark at its first mount. Data without it, as after `rsync -X` from elsewhere, has an unknown origin.
 import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { basename, dirname } from "node:path";
@@ -12,8 +13,12 @@ import { outputOf } from "./programs.ts";
 
 /** Containers cannot read or change attributes in this namespace. */
 const ATTRIBUTE = "trusted.creel.lineage";
+/** No copy with a generation has this origin. */
+const UNKNOWN_ORIGIN = 0;
 const MAX_REMEMBERED = 2_000;
 const MAX_QUEUED = 1_000;
+
+type MarkContext = Pick<StepContext, "engineBinary" | "clock" | "logger" | "signal">;
 
 /** By path: the generation that this process last wrote. */
 const written = new Map<string, Generation>();
@@ -27,22 +32,20 @@ function attributeOf(path: string): [directory: string, name: string] {
   ];
 }
 
-export async function readLineage(context: StepContext, path: string): Promise<Lineage> {
+export async function readLineage(context: MarkContext, path: string): Promise<Lineage> {
   const text = await outputOf(context, [context.engineBinary, "xattr", ...attributeOf(path)]);
-  return text
-    ? Lineage.decode(Buffer.from(text, "base64"))
-    : newLineage(Math.floor(statSync(path).birthtimeMs));
+  return text ? Lineage.decode(Buffer.from(text, "base64")) : newLineage(UNKNOWN_ORIGIN);
 }
 
 /** Returns the stored lineage. It stays as it is on a disk that is full, read-only or without extended attributes. */
 function changeLineage(
-  context: StepContext,
+  context: MarkContext,
   path: string,
   change: (old: Lineage) => Lineage,
 ): Promise<Lineage> {
   return changes.run(async () => {
     const old = await readLineage(context, path);
-    const next = change(old);
+    const next = change({ ...old, origin: old.origin || Math.floor(context.clock.now()) });
     const value = Buffer.from(Lineage.encode(next).finish()).toString("base64");
     try {
       await outputOf(context, [context.engineBinary, "xattr", ...attributeOf(path), value]);
@@ -74,6 +77,12 @@ export async function doLineageStep(
     lineages.push([name, await (advance ? changeLineage(context, path, next) : readLineage(context, path))]);
   }
   return Object.fromEntries(lineages);
+}
+
+/** Gives unmarked data an origin, so that a snapshot from before its first copy is recognized as older. */
+export async function markIfUnknown(context: MarkContext, path: string): Promise<void> {
+  const { origin } = await readLineage(context, path);
+  if (origin === UNKNOWN_ORIGIN) await changeLineage(context, path, (lineage) => lineage);
 }
 
 /** Records that an operator wants this data, whatever its copies have. */
