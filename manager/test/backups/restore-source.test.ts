@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { describeOperation } from "../../src/features/backups/describe.ts";
+import { shrinkWarning } from "../../src/features/backups/nearly-empty.ts";
 import type { Catalog, ReceiverReport } from "../../src/features/backups/plan/catalog.ts";
 import { isNewerThanRecoveredState } from "../../src/features/backups/plan/newer-data.ts";
 import { planVolume, requireNewest } from "../../src/features/backups/plan/planner.ts";
@@ -59,6 +61,40 @@ describe("a restore", () => {
   const onTwoNodes = (): void => {
     for (const node of ["n1", "n3"]) cluster.run(`on-${node}`, node, [FILES]);
   };
+
+  describe("while the latest backup is nearly empty", () => {
+    const [from, last] = [backup(1_000, { bytes: 5e6 }), backup(2_000, { bytes: 12 })];
+    beforeEach(() => {
+      catalog.snapshots = [from, last];
+      cluster.backupRecord({ last, shrink: { at: last.time, from } });
+    });
+
+    it("needs a snapshot's ID, and lists both", () => {
+      for (const request of [{}, { AcceptLoss: true }, { To: "other" }])
+        refuses(request, /nearly empty.*--snapshot b1000 has 5MB .*--snapshot b2000 has 12B /);
+      assert.deepEqual(
+        ["b1000", "b2000"].map((Snapshot) => restored({ Snapshot })),
+        ["data<b1000", "data<b2000"],
+      );
+      cluster.backupRecord({ last });
+      assert.equal(restored(), "data<b2000");
+    });
+
+    it("of lost data goes on, and names the earlier backup", () => {
+      const warning = (request: Partial<RestoreRequest>) =>
+        describeOperation(cluster.view, operation(request)).Points?.[0]?.Warning;
+      assert.match(warning({ OnlyIfLost: true }) ?? "", /5MB.*creel backup restore data --snapshot b1000$/);
+      assert.equal(warning({ Snapshot: "b1000" }), undefined);
+    });
+
+    it("ends the warning only if it brings the data back", () => {
+      const warnsAfter = (snapshot: RepositorySnapshot): boolean => {
+        cluster.operation({ volumes: [{ name: "data", toCreatedAt: 1, snapshot }] });
+        return shrinkWarning(cluster.view, cluster.instance()) !== undefined;
+      };
+      assert.deepEqual([last, from, last].map(warnsAfter), [true, false, true]);
+    });
+  });
 
   describe("from the repository", () => {
     it("takes this cluster's latest backup, and another cluster's only if there is none", () => {

@@ -93,8 +93,9 @@ export interface VolumeOperation {
   Source?: string;
   /**
    * For each volume of a restore: the time of the restored data, the time of the newest known data, and the reason for any gap.
+   * `Warning` names an earlier backup if the restored one is nearly empty.
    */
-  Points?: { Volume: string; Reached: string; Newest: string; Shortfall?: string }[];
+  Points?: { Volume: string; Reached: string; Newest: string; Shortfall?: string; Warning?: string }[];
 }
 
 /** The response of routes that start operations. */

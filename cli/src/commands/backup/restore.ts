@@ -95,7 +95,7 @@ export function undo(command: Command, bind: Bind): void {
 
 /** Starts a restore, and prints its source while it can still be cancelled. */
 async function start(
-  { client, print }: Context,
+  { client, print, warn }: Context,
   request: RestoreVolumeRequest,
   o: Options,
 ): Promise<VolumeOperation[]> {
@@ -112,6 +112,8 @@ async function start(
         "This replaces the current data. Later writes, including those during the restore, are kept only in the saved copy.",
       );
   }
+  for (const { Warning } of Operations.flatMap(({ Points = [] }) => Points))
+    if (Warning) warn(`WARNING: ${Warning}`);
   return Operations;
 }
 

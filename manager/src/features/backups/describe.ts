@@ -22,6 +22,7 @@ import { nodeName } from "../../state/task-texts.ts";
 import { streamProblems } from "./continuous/status.ts";
 import { placesOf } from "./coverage.ts";
 import { allRecordedInstances, isPerNodeInstance, unrecordedInstances } from "./inventory.ts";
+import { restoreWarning } from "./nearly-empty.ts";
 import { isNewerThanRecoveredState } from "./plan/newer-data.ts";
 import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
@@ -119,16 +120,18 @@ function operationState(operation: Operation): VolumeOperation["State"] {
 
 export function describeOperation(view: StoreView, operation: Operation): VolumeOperation {
   const { id, kind, phase, message, meta } = operation;
-  const Points = operation.volumes.flatMap(({ name, points }) =>
-    points
+  const Points = operation.volumes.flatMap(({ name, points, snapshot }) => {
+    const Warning = kind === "restore" && snapshot && restoreWarning(view, snapshot);
+    return points
       ? {
           Volume: name,
           Reached: timeText(points.reached),
           Newest: timeText(points.newest),
           ...(points.shortfall && { Shortfall: points.shortfall }),
+          ...(Warning && { Warning }),
         }
-      : [],
-  );
+      : [];
+  });
   return {
     ID: id,
     Kind: kind,

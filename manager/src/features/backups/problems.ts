@@ -1,16 +1,15 @@
 // Detects failed, missing and overdue backups.
 import type { Millis } from "@creel/shared";
-import { humanSize } from "@creel/shared/amounts";
 import type { BackupPlace } from "@creel/shared/api/backups";
-import { timeText } from "@creel/shared/cron";
 import type { Failure } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
-import { wasRestoredSince } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { backedUpInstances } from "./inventory.ts";
+import { shrinkWarning } from "./nearly-empty.ts";
 import { isRehearsal } from "./recovery.ts";
 import { overdueAt } from "./schedule.ts";
 import { configIn, PRUNE_RECORD, STATE_SERIES } from "./settings.ts";
+import { formatToMinute } from "./times.ts";
 import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 
 export interface BackupProblem {
@@ -20,7 +19,6 @@ export interface BackupProblem {
   text: string;
 }
 
-const minuteText = (time: Millis): string => `${timeText(time).slice(0, 16).replace("T", " ")} UTC`;
 const subjectOf = (instance: VolumeInstance | undefined): string =>
   instance ? formatVolumeName(instance.name) : "the cluster's state";
 
@@ -61,14 +59,11 @@ export function backupGaps(view: StoreView, places: BackupPlace[], now: Millis):
     const [subject, late] = [subjectOf(instance), failure ? undefined : overdueAt(view, config, instance)];
     const found: BackupProblem[] = [];
     if (late !== undefined && late <= now) {
-      const age = last ? `the last one is from ${minuteText(last.time)}` : "it has none";
+      const age = last ? `the last one is from ${formatToMinute(last.time)}` : "it has none";
       found.push({ instance, at: late, text: `the backup of ${subject} is overdue: ${age}` });
     }
-    if (instance && shrink?.from && !wasRestoredSince(view, instance.name, shrink.at)) {
-      const sizes = `${humanSize(shrink.from.bytes)} on ${minuteText(shrink.from.time)}, and has ${humanSize(last?.bytes ?? 0)}`;
-      const advice = `restore it with creel backup restore ${instance.name} --snapshot ${shrink.from.id.slice(0, 8)}, or confirm the new size with creel backup run --accept ${instance.name}`;
-      found.push({ instance, at: shrink.at, text: `${subject} is nearly empty: it had ${sizes}; ${advice}` });
-    }
+    const warning = instance && shrinkWarning(view, instance);
+    if (shrink && warning) found.push({ instance, at: shrink.at, text: warning });
     return found;
   });
   const used = new Set(view.services().map(({ spec }) => spec?.task?.container?.image));

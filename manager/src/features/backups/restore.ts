@@ -18,6 +18,7 @@ import { consistencyGroupsOf } from "./consistency-groups.ts";
 import { allInstances, colocatedVolumes, instancesNamed, servicesMounting } from "./inventory.ts";
 import { continuousOf, dumpOf, exclusionBy } from "./labels.ts";
 import { NEWER } from "./lineage/rewinds.ts";
+import { rejectIfNearlyEmpty } from "./nearly-empty.ts";
 import type { Catalog } from "./plan/catalog.ts";
 import { rejectIfMoved, rejectIfOlderHistory, withinHistory } from "./plan/histories.ts";
 import { planVolume, requireNewest, sourceOf, type VolumePlan } from "./plan/planner.ts";
@@ -72,6 +73,8 @@ export function restoreOf(
   const others = isAlone
     ? []
     : planGroupMembers(view, catalog, replaced, plan, Boolean(request.Snapshot || time));
+  if (!given.Snapshot && !time && !given.OnlyIfLost)
+    for (const each of [plan, ...others]) rejectIfNearlyEmpty(view, each.snapshot);
   return operationOf(
     view,
     request,
