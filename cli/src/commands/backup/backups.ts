@@ -2,6 +2,7 @@ import type { BackupSnapshot } from "@creel/shared/api/backups";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
 import { ago, humanSize, wholeSeconds } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { jsonOption } from "../../output/report.ts";
@@ -64,10 +65,13 @@ export function run(command: Command, bind: Bind): void {
           o,
         );
         if (o.detach) return;
-        const { Problems } = await context.client.call("GET /creel/backups", { query: { survey: true } });
+        const { Problems, Places } = await context.client.call("GET /creel/backups", {
+          query: { survey: true },
+        });
         const isRelevant = (text: string) =>
           Volumes.length === 0 || Volumes.some((name) => text.includes(name));
         for (const problem of Problems.filter(isRelevant)) context.warn(`WARNING: ${problem}`);
+        if (Volumes.length === 0 && Places.some(({ Gap }) => Gap)) throw new Exit(1);
       }),
     );
   examples(command, "creel backup run", "creel backup run db-data", "creel backup run /srv/shop/uploads");
