@@ -94,7 +94,14 @@ describe("continuous backups on a node", () => {
     const unset = (value: string) => ({ value, isFixed: false });
     const changes = (slots: State["slots"], request = {}, more = {}, free = 2 ** 32) =>
       reconcileStatements(
-        { position: "1/0", limit: unset("100"), standbys: unset(""), slots, lostSlots: [], ...more } as State,
+        {
+          position: "1/0",
+          limit: unset("100"),
+          standbys: unset(""),
+          slots,
+          lostSlots: [] as string[],
+          ...more,
+        } as State,
         OfferLog.fromPartial({ of: { chain: { id: "a", layout } }, ...request }),
         free,
       ).join("; ");

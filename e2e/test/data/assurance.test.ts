@@ -86,9 +86,14 @@ describe("backups that succeed can be relied on", function () {
     );
     assert.match(status, /^Problem: +\S+folder of gaps is not backed up: .*creel.backup=true/m);
     assert.match((await creel(fixture.lab).run(["status"])).stdout, /the backups have \d gaps?/);
+    assert.match(
+      await fails("backup", "run"),
+      /^gaps: backed up.*WARNING: \S+folder of gaps is not backed up/ms,
+    );
     const labels = ["--label-add", "creel.backup=true", "--label-add", "creel.backup.exclude=/data/pg"];
     await ok("service", "update", "-q", ...labels, "gaps");
     assert.match(await ok("backup", "status"), /^\/data\/pg .* excluded by the label creel.backup.exclude/m);
+    await ok("backup", "run");
   });
 
   it("a restore takes a task's volume and folder together, and is undone [long]", async () => {
@@ -292,6 +297,9 @@ describe("backups that succeed can be relied on", function () {
     );
     await ok("backup", "prune");
     assert.equal((await ok("backup", "ls", "-q", "shrunk")).split("\n").length, 2);
+    const choices = await fails("backup", "restore", "shrunk");
+    const [, empty = ""] = /--snapshot \w{8} has 5.2\d*MB .*--snapshot (\w{8}) has 0B/.exec(choices) ?? [];
+    assert.match(await ok("backup", "restore", "shrunk", "--snapshot", empty), /is restored nearly empty/);
     await fails("backup", "status");
     await ok("backup", "run", "--accept", "shrunk");
     await ok("backup", "prune");
