@@ -101,10 +101,20 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
           await creel(down, "-v", "--yes", "--remove-orphans"),
           /volume shop_pg15 stays: .*--all-volumes/,
         );
-        assert.deepEqual(volumes(), ["shop_pg15", "shop_wal15"]);
+        assert.deepEqual(volumes(), ["shop_pg15", "shop_wal15", "shop_wal17"]);
         await creel(down, "--all-volumes", "--yes");
         assert.deepEqual(volumes(), []);
       });
+
+    it("keeps the volume of a mounted path, whose data the next deployment gets", async () => {
+      const before = [...world.machines[0]!.engine.volumes].filter(([name]) => name.includes("wal"));
+      assert.match(
+        await creel(down, "-v", "--yes"),
+        /volume shop_wal15-\w+ stays: .*\.\/wal15.*--all-volumes/,
+      );
+      assert.deepEqual([...world.machines[0]!.engine.volumes], before);
+      assert.match(await deploy(), /using the data in volume shop_wal15/);
+    });
 
     it("keeps a standby copy that has become a volume, and says so", async () => {
       world.machines[0]?.engine.createVolume("shop_pg15.standby-abc");
@@ -113,14 +123,14 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
         await creel(down, "-v", "--yes"),
         /volume shop_pg15.standby-abc stays.*creel volume rm --node/,
       );
-      assert.deepEqual(volumes(), ["shop_pg15.standby-abc"]);
+      assert.deepEqual(volumes(), ["shop_pg15.standby-abc", "shop_wal15"]);
     });
 
     it("keeps a volume that has left the file since the stack went down", async () => {
       await creel(down);
       useVersion(17);
       await creel(down, "-v", "--yes");
-      assert.deepEqual(volumes(), ["shop_pg15"]);
+      assert.deepEqual(volumes(), ["shop_pg15", "shop_wal15"]);
     });
 
     it("keeps the volume of a service that has left the file, but not those of other profiles", async () => {
@@ -131,7 +141,7 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
 volumes:
   other:
   tool:`;
-      await creel(down, "-v", "--yes");
+      await creel(down, "--all-volumes", "--yes");
       write("compose.yaml", `services:\n  gone: {image: db, volumes: ["g:/data"]}${rest}\n  g:`);
       await deploy("--profile", "tools");
       assert.equal(volumes().length, 5);
@@ -139,7 +149,7 @@ volumes:
       await deploy();
       await deploy("web");
       assert.match(await creel(down, "-v", "--yes"), /volume shop_g stays: .*--all-volumes/);
-      assert.deepEqual(volumes(), ["shop_g"]);
+      assert.deepEqual(volumes(), ["shop_g", "shop_out"]);
     });
 
     it("goes by the last deployment without files", async () => {
@@ -149,7 +159,7 @@ volumes:
       await withoutFiles(down, "-v", "--yes");
       assert.deepEqual(
         volumes().filter((name) => name.startsWith("shop")),
-        ["shop_pg15", "shop_wal15"],
+        ["shop_pg15", "shop_wal15", "shop_wal17"],
       );
     });
 
@@ -164,7 +174,7 @@ volumes:
             bind(async ({ client }) => void (await client.call("POST /creel/stacks/:name/remove", request))),
           );
       });
-      assert.deepEqual(volumes(), ["shop_pg15", "shop_wal15"]);
+      assert.deepEqual(volumes(), ["shop_pg15", "shop_wal15", "shop_wal17"]);
     });
   });
 

@@ -24,7 +24,7 @@ import { fromTarget } from "../map/stack-record.ts";
 import { limitRemoval } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
-import { orphanedVolumes } from "../volumes/orphaned-volumes.ts";
+import { orphanedVolumes, volumesOfPaths } from "../volumes/orphaned-volumes.ts";
 
 const readRemoval = bodyOf(RemoveStackSchema);
 const readDrain = bodyOf(DrainSchema);
@@ -48,8 +48,14 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
   rest.add("POST /creel/stacks/:name/remove", "deploy:stack", async ({ params, body }) => {
     const request = readRemoval(body ?? {});
     const value = fromRemoval(params.name, request);
-    const orphans = orphansOf(await currentView(), value, request);
-    if (value.volumes) value.volumes.kept = [...value.volumes.kept, ...orphans];
+    const view = await currentView();
+    if (value.volumes && !request.AllVolumes) {
+      const spared = [
+        ...sparedVolumes(view, value, request).keys(),
+        ...volumesOfPaths(view, value.stack).keys(),
+      ];
+      value.volumes.kept = [...new Set([...value.volumes.kept, ...spared])];
+    }
     return await start({ $case: "removeStack", value });
   });
 
@@ -64,13 +70,13 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
       if (!removal.volumes) return { Volumes: [], Orphans: [], Warnings: [] };
       const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
       const { volumes, warnings } = removableVolumes(view, removal.stack, selection);
-      const orphans = orphansOf(view, removal, body);
+      const spared = sparedVolumes(view, removal, body);
       return {
         Volumes: volumes
-          .filter(({ name }) => !orphans.includes(name))
+          .filter(({ name }) => !spared.has(name))
           .map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) })),
-        Orphans: orphans,
-        Warnings: [...warnings, ...orphans.map(orphanWarning)],
+        Orphans: [...spared.keys()],
+        Warnings: [...warnings, ...spared.values()],
       };
     },
   );
@@ -125,16 +131,23 @@ function fromRemoval(
   return { stack: validStackName(stack), volumes: Volumes ? volumes : undefined, target: fromTarget(Target) };
 }
 
-/** The volumes that are retained because the stack no longer declares them. */
-function orphansOf(view: ClusterView, { stack, volumes }: RemoveStack, body: RemoveStackBody): string[] {
-  if (!volumes || body.AllVolumes) return [];
-  const owned = removableVolumes(view, stack, withStoredDeclarations(view, stack, volumes)).volumes;
-  return orphanedVolumes(
-    view,
-    stack,
-    owned.map(({ name }) => name),
-    body.DeclaredVolumes ?? undefined,
-  );
+/** The volumes that only `AllVolumes` removes, each with its warning. */
+function sparedVolumes(
+  view: ClusterView,
+  { stack, volumes }: RemoveStack,
+  body: RemoveStackBody,
+): Map<string, string> {
+  if (!volumes || body.AllVolumes) return new Map();
+  const selection = withStoredDeclarations(view, stack, volumes);
+  const owned = removableVolumes(view, stack, selection).volumes.map(({ name }) => name);
+  const orphans = orphanedVolumes(view, stack, owned, body.DeclaredVolumes ?? undefined);
+  const paths = [...volumesOfPaths(view, stack)].filter(([name]) => owned.includes(name));
+  return new Map([
+    ...orphans.map((name) => [name, orphanWarning(name)] as const),
+    ...paths.map(
+      ([name, path]) => [name, orphanWarning(name, `it stores the mounted path ${path}`)] as const,
+    ),
+  ]);
 }
 
 function find(view: ClusterView, id: string): Procedure {

@@ -1,4 +1,4 @@
-// Which of a stack's volumes `down -v` keeps because the stack no longer declares them.
+// Which of a stack's volumes `down -v` keeps: those of mounted paths, and those that the stack no longer declares.
 //
 // | a volume with the stack's label is                                | orphaned |
 // |-------------------------------------------------------------------|----------|
@@ -10,9 +10,11 @@
 //
 // "In use" means by any of the stack's services, or by its last deployment.
 import { deployedServices } from "@creel/shared/kinds/deployment";
+import { previewOf } from "@creel/shared/kinds/previews";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { usesOf } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
+import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import type { ClusterView } from "../backend/backend.ts";
 import { volumePattern } from "./volume-pattern.ts";
 
@@ -48,5 +50,23 @@ export function orphanedVolumes(
     .flatMap((name) => volumePattern(view, name) ?? []);
   return [...new Set(volumes)].filter(
     (name) => !declared.has(name) && !patterns.some((pattern) => pattern.test(name)),
+  );
+}
+
+/** The mounted paths by the volumes that store them. Compose never deletes a bind mount. A preview's are disposable. */
+export function volumesOfPaths(view: ClusterView, stack: string): Map<string, string> {
+  if (previewOf(view, stack)) return new Map();
+  const mounted = view
+    .services()
+    .flatMap(({ spec }) => (spec.labels[STACK_LABEL] === stack ? spec.task.container.mounts : []))
+    .map(({ source, volumeLabels }) => ({ volume: source, path: volumeLabels[PATH_LABEL] }));
+  // several paths may be in one volume, whose own is the shortest
+  const recorded =
+    view
+      .of(STACK_RECORDS)
+      .get(stack)
+      ?.paths.toSorted((a, b) => b.path.length - a.path.length) ?? [];
+  return new Map(
+    [...recorded, ...mounted].flatMap(({ volume, path }) => (volume && path ? [[volume, path]] : [])),
   );
 }

@@ -173,5 +173,5 @@ export async function powerCutAfterFirstUp(
   new Project(lab, "fresh").write({ "conf/site.conf": "two" });
   await project.ok("up", "--probation=0s");
   assert.equal(await project.sh("app", "cat /conf/site.conf"), "two");
-  await project.ok("down", "-v", "--force");
+  await project.ok("down", "--all-volumes", "--force");
 }

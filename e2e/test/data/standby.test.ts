@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { globSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel } from "../../src/clients/cli.ts";
@@ -119,6 +119,16 @@ describe("a standby copy", function () {
     await lab.kill("node2");
     await nodeState(lab, "node1", "node2", "down");
     await project.ok("node", "rm", "--force", "node2");
+    await until("status has both commands", async () =>
+      /creel backup restore site_data.*creel volume adopt site_data NODE/s.test(
+        (await project.run(["status"])).stdout,
+      ),
+    );
+    assert.ok(
+      !existsSync(join(lab.dir, "node1/data/volumes/site_data")),
+      "it has started with an empty volume",
+    );
+    await project.ok("volume", "adopt", "site_data", "node1");
     await project.ok("down");
     const { Name } = await until("its volume", async () =>
       (await volumes()).find((each) => each.Name.startsWith("site_data.standby-")),

@@ -134,7 +134,40 @@ describe("the data of a stack", function () {
     assert.equal(await project.sh("app", "cat /app/users.yml"), "bob\nsaved");
     await project.ok(...up, "--overwrite=./users.yml");
     assert.equal(await project.sh("app", "cat /app/users.yml"), "eve");
+    assert.match(
+      await project.ok("down", "--volumes", "--yes"),
+      /stays: it stores the mounted path \.\/users\.yml/,
+    );
+    await project.ok(...up);
+    await project.sh("app", "echo again >>/app/users.yml");
     await project.ok("down", "--volumes", "--yes");
+    await project.ok(...up);
+    assert.equal(await project.sh("app", "cat /app/users.yml"), "eve\nagain");
+    assert.match(await project.ok("down", "--all-volumes", "--yes"), /Removing volume settings_/);
+  });
+
+  it("in a named volume is shared by the replicas of a first deployment", async () => {
+    const web = service('volumes: ["uploads:/uploads"]', ", replicas: 2");
+    const site = project("uploads", { "compose.yaml": `services: {web: ${web}}\nvolumes: {uploads: {}}` });
+    await site.ok("up", "-q");
+    const nodes = (await site.ok("service", "ps", "--format={{.Node}}", "uploads_web")).split("\n");
+    assert.deepEqual([nodes.length, new Set(nodes).size], [2, 1]);
+    await site.ok("down", "-v", "--yes");
+  });
+
+  it("in an external volume is found, although its node has only just created it", async () => {
+    for (const node of ["node1", "node2"]) {
+      const name = `imported-${node}`;
+      const app = service(`volumes: ["${name}:/data"]`);
+      const site = project("import", {
+        "compose.yaml": `services: {app: ${app}}\nvolumes: {${name}: {external: true}}`,
+      });
+      await fixture.lab.rest(node).post("/volumes/create", { Name: name });
+      writeFileSync(join(fixture.lab.dir, node, "data/volumes", name, "_data/file"), node);
+      await site.ok("up", "-q");
+      assert.equal(await site.sh("app", "cat /data/file"), node);
+      await site.ok("down");
+    }
   });
 
   it("follows a renamed directory with up and not with restart, and keeps what the task wrote there", async () => {

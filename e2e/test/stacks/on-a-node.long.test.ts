@@ -142,7 +142,7 @@ volumes: {music: {external: true}}`,
   it("stays the volume of a stack that has one, and else gets that volume's backup", async () => {
     const [laptop, server] = [project("laptop/blog"), project("server/blog", "node2")];
     const volume =
-      /creating volume (\S+) .*down -v deletes/.exec(await laptop.ok(...UP))?.[1] ?? assert.fail();
+      /creating volume (\S+) on the task's node/.exec(await laptop.ok(...UP))?.[1] ?? assert.fail();
     await laptop.sh("app", "echo posts > /data/file");
     await laptop.ok("backup", "run", volume);
     await laptop.ok("down");
@@ -150,7 +150,7 @@ volumes: {music: {external: true}}`,
     assert.equal(await server.sh("app", "cat /data/file"), "posts");
     assert.ok(!existsSync(join(server.dir, "data")));
 
-    await server.ok("down", "-v", "--force");
+    await server.ok("down", "--all-volumes", "--force");
     await until("it is gone", async () => !(await server.ok("volume", "ls", "--cluster")).includes(volume));
     assert.match(await server.ok(...UP), /creating the directory/);
     await server.ok("backup", "restore", volume);

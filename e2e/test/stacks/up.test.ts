@@ -109,10 +109,10 @@ describe("creel up", () => {
     );
 
     assert.match(
-      await notes.fails("down", "-v"),
+      await notes.fails("down", "--all-volumes"),
       /removes stack notes and all data in notes_data-\w+ on node\d.*--force/,
     );
-    assert.match(await notes.ok("down", "-v", "--force"), /Removing volume notes_data-/);
+    assert.match(await notes.ok("down", "--all-volumes", "--force"), /Removing volume notes_data-/);
     assert.match(await notes.fails("stack", "history"), /has no deployments/);
   });
 

@@ -5,7 +5,7 @@ import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/
 import { hostnameOf } from "@creel/shared/node-name";
 import { PUBLIC_ADDRESS_LABEL, parsePublicAddresses } from "@creel/shared/public-address";
 import { requireClusterLevel } from "../cluster/membership/feature-level.ts";
-import { forgetVolumesOn } from "../state/locations/mod.ts";
+import { forgetDispensableVolumesOn } from "../state/locations/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
 /** Changes a node's labels, availability or role. */
@@ -33,7 +33,7 @@ export function updateNode(request: UpdateNode, context: RequestContext): Propos
   };
 }
 
-/** Removes a node that is down, or with `force` also one that is ready. `force` also gives up the data of its volumes. */
+/** Removes a node that is down, or with `force` also one that is ready. With `force`, its members start empty elsewhere. */
 export function removeNode(request: RemoveNode, { view }: RequestContext): Proposal {
   const existing = view.node(request.id);
   if (!existing) throw new CreelError("no_such_node", { id: request.id });
@@ -41,7 +41,7 @@ export function removeNode(request: RemoveNode, { view }: RequestContext): Propo
   if (!request.force && existing.status?.state === NodeState.NODE_STATE_READY) {
     throw new CreelError("node_not_down", { id: existing.id });
   }
-  const forget = request.force ? forgetVolumesOn(existing.id, view) : [];
+  const forget = request.force ? forgetDispensableVolumesOn(existing.id, view) : [];
   return {
     actions: [{ kind: { $case: "removeNode", value: existing.id } }, ...forget],
     id: existing.id,

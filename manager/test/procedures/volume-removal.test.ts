@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { NodeDescription, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeDescription, NodeState, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Procedure, StackRemoval, VolumeSelection } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -16,6 +16,7 @@ import {
   listVolumes,
   removeVolumes,
 } from "../../src/features/removals/volumes.ts";
+import { putVolume } from "../../src/state/locations/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -250,4 +251,33 @@ describe("down -v, with an operation under way,", () => {
       const { waiting, writes = [] } = endOperations(removal.turn, ["declared", "other"]);
       assert.equal(writes.length > 0 ? "cancels" : waiting ? "awaits" : "ignores", outcome);
     });
+});
+
+describe("down -v ends the record of a volume on a removed node", () => {
+  function recordsAfter(selection: Partial<VolumeSelection>): string[] {
+    const removal = new Removal({});
+    const copy = VolumeCopy.fromPartial({
+      nodeId: "gone",
+      settled: true,
+      createdAt: 1,
+      users: { "s_app.1": "x" },
+    });
+    removal.apply(putVolume("data", [copy]));
+    removal.data.selection = VolumeSelection.fromPartial(selection);
+    removal.apply(...(awaitReports(removal.turn).actions ?? []));
+    return removal.view.volumes().map(({ id }) => id);
+  }
+
+  it("that the stack declares, so that a new stack of its name starts", () => {
+    assert.deepEqual(recordsAfter({ declared: ["data"] }), []);
+  });
+
+  it("only if it would remove that volume", () => {
+    for (const selection of [
+      {},
+      { declared: ["data"], kept: ["data"] },
+      { declared: ["data"], limited: true },
+    ])
+      assert.deepEqual(recordsAfter(selection), ["data"]);
+  });
 });

@@ -1,9 +1,15 @@
 import assert from "node:assert/strict";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeState, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { why } from "../../src/diagnostics/why/why.ts";
+import { serviceChecks } from "../../src/features/checklist/services.ts";
 import { LEFT } from "../../src/state/store/mod.ts";
 import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
@@ -142,7 +148,7 @@ describe("the record of a volume", () => {
     assert.match(
       errors(sim)[0]!,
       new RegExp(
-        `restore it, .* adopt data host-${home}; .*if the data had moved .* adopt data host-${other}$`,
+        `creel backup restore data, .* adopt data host-${home}; .*if the data had moved .* adopt data host-${other}$`,
       ),
     );
   });
@@ -180,6 +186,119 @@ describe("the record of a volume", () => {
       sim.view.volume("data")!.copies.map((copy) => copy.nodeId),
       nodeOf(sim),
     );
+  });
+});
+
+describe("after a node was removed by force", () => {
+  function removeHome(sim: Sim): string {
+    const home = nodeOf(sim)[0] ?? assert.fail("nothing runs");
+    sim.kill(home);
+    sim.run(30_000);
+    request(sim, { $case: "removeNode", value: { id: home, force: true } });
+    sim.run(30_000);
+    return home;
+  }
+
+  it("a task waits for a restore or an adoption", () => {
+    const { sim, other } = withDatabase();
+    removeHome(sim);
+    assert.deepEqual(nodeOf(sim), []);
+    assert.match(errors(sim)[0]!, /creel backup restore data.*creel volume adopt data NODE/);
+    adopt(sim, other);
+    sim.run(10_000);
+    assert.deepEqual(nodeOf(sim), [other]);
+  });
+
+  it("a global service leaves no record of its volume there", () => {
+    const sim = threeNodes();
+    sim.service("db", { ...withVolume(1), mode: { $case: "global", value: {} } });
+    sim.run(10_000);
+    removeHome(sim);
+    assert.equal(sim.view.volume("data")!.copies.length, 2);
+  });
+
+  it("a task that never got its container starts elsewhere", () => {
+    const sim = threeNodes();
+    const home = withDatabase().home;
+    sim.onApply = (view) => {
+      if (view.volume("data")?.copies[0]?.settled !== false || !view.node(home)) return;
+      request(sim, { $case: "removeNode", value: { id: home, force: true } });
+    };
+    sim.service("db", withVolume(1));
+    sim.run(30_000);
+    assert.deepEqual([sim.view.node(home), nodeOf(sim).length], [undefined, 1]);
+  });
+});
+
+describe("in a stack of creel up", () => {
+  function withStack(externalVolumes: string[] = []): Sim {
+    const sim = threeNodes();
+    sim.apply(
+      write([
+        DEPLOYMENTS.put(
+          Deployment.fromPartial({ id: "shop/1", stack: "shop", number: 1, state: "completed" }),
+        ),
+        STACK_RECORDS.put(StackRecord.fromPartial({ id: "shop", externalVolumes })),
+      ]),
+    );
+    return sim;
+  }
+  const countNodes = (sim: Sim) => new Set(nodeOf(sim, "web")).size;
+  const isRisk = (sim: Sim) => serviceChecks(sim.view).some(({ Kind }) => Kind === "split-volume");
+
+  it("a task waits until a node reports its external volume", () => {
+    const sim = withStack(["data"]);
+    sim.service("db", mounting("db", 1, ["data"]));
+    sim.run(10_000);
+    assert.match(errors(sim)[0]!, /no node has the external volume data: .*creel volume adopt data NODE/);
+    sim.setVolumes("n3", ["data"]);
+    sim.run(10_000);
+    assert.deepEqual(nodeOf(sim), ["n3"]);
+  });
+
+  it("an external volume starts empty once it is adopted", () => {
+    const sim = withStack(["data"]);
+    sim.service("db", mounting("db", 1, ["data"]));
+    sim.run(10_000);
+    adopt(sim, "n2");
+    sim.run(10_000);
+    assert.deepEqual(nodeOf(sim), ["n2"]);
+  });
+
+  it("replicas share a named volume", () => {
+    const sim = withStack();
+    sim.service("web", mounting("web", 3, ["uploads", "own-{{.Task.Slot}}"]));
+    sim.run(10_000);
+    assert.deepEqual([nodeOf(sim, "web").length, countNodes(sim), isRisk(sim)], [3, 1, false]);
+  });
+
+  const ONE_EACH: Record<string, (spec: ReturnType<typeof mounting>) => unknown> = {
+    "a template": ({ task }) => (task.container.mounts[0]!.source = "uploads-{{.Task.Slot}}"),
+    max_replicas_per_node: ({ task }) => (task.placement!.maxReplicas = 1),
+    "creel.volumes": ({ labels }) => (labels["creel.volumes"] = "anywhere"),
+    "a read-only mount": ({ task }) => (task.container.mounts[0]!.readOnly = true),
+    "a global mode": (spec) => (spec.mode = { $case: "global", value: {} }),
+  };
+  for (const [name, change] of Object.entries(ONE_EACH))
+    it(`replicas spread with ${name}`, () => {
+      const sim = withStack();
+      const spec = mounting("web", 3, ["uploads"]);
+      change(spec);
+      sim.service("web", spec);
+      sim.run(10_000);
+      assert.deepEqual([countNodes(sim), isRisk(sim)], [3, false]);
+    });
+
+  it("replicas that are split keep their volumes, as a risk", () => {
+    const sim = withStack();
+    const spec = mounting("web", 2, ["uploads"]);
+    spec.task.placement!.maxReplicas = 1;
+    sim.service("web", spec);
+    sim.run(10_000);
+    const before = nodeOf(sim, "web").sort();
+    sim.service("web", mounting("web", 2, ["uploads"]));
+    sim.run(60_000);
+    assert.deepEqual([nodeOf(sim, "web").sort(), countNodes(sim), isRisk(sim)], [before, 2, true]);
   });
 });
 
@@ -241,7 +360,7 @@ describe("services with local volumes", () => {
     sim.kill(home!);
     sim.run(60_000);
     assert.deepEqual(nodeOf(sim), []);
-    const expected = `no suitable node (volume is on another node on 2 nodes; 1 node not available for new tasks): the data of volume data is on host-${home}, which is down: start it; if the machine is lost, remove it with creel node rm --force to start with an empty volume`;
+    const expected = `no suitable node (volume is on another node on 2 nodes; 1 node not available for new tasks): the data of volume data is on host-${home}, which is down: start it; if the machine is lost, restore it with creel backup restore data, or start with an empty volume: creel volume adopt data NODE`;
     assert.deepEqual(errors(sim), [expected]);
     assert.match(
       why({ view: sim.view, now: sim.now, sources: FEATURES }, "service", "db").causes[0]!.text,
@@ -271,19 +390,6 @@ describe("services with local volumes", () => {
     sim.revive("n1");
     sim.run(20_000);
     assert.deepEqual(places(), before);
-  });
-
-  it("start with an empty volume when the node was removed by force", () => {
-    const sim = threeNodes();
-    sim.service("db", withVolume(1));
-    sim.run(10_000);
-    const [home] = nodeOf(sim);
-    sim.kill(home!);
-    sim.run(10_000);
-    request(sim, { $case: "removeNode", value: { id: home!, force: true } });
-    sim.run(10_000);
-    assert.equal(nodeOf(sim).length, 1);
-    assert.notEqual(nodeOf(sim)[0], home);
   });
 
   it("find the data after an update, and from another service", () => {

@@ -233,9 +233,9 @@ describe("alerts", () => {
     cluster.kill(cluster.live("db")[0]!.nodeId);
     await pass(30);
     const { Causes } = cluster.status().Problems.find(({ Subject }) => Subject.Name === "db")!;
-    assert.match(Causes.join(), /node rm --force/);
+    assert.match(Causes.join(), /creel volume adopt data NODE/);
     assert.deepEqual([sent[0]!.Cluster, sent[0]!.Title.slice(0, 6)], ["prod", "[prod]"]);
-    assert.match(sent[0]!.Text, /affected: db: 0 of 1 task running\n[\s\S]*node rm --force/);
+    assert.match(sent[0]!.Text, /affected: db: 0 of 1 task running\n[\s\S]*creel backup restore data/);
   });
 
   it("fire only after a silence expires", async () => {

@@ -24,6 +24,7 @@ export const RISK_KINDS = [
   "unpinned-database",
   "one-replica",
   "one-node",
+  "split-volume",
   "no-check",
   "no-memory-limit",
 ] as const;

@@ -78,6 +78,6 @@ export function validStackName(name: string): string {
 }
 
 /** The warning for a volume that `down -v` retains. */
-export function orphanWarning(volume: string): string {
-  return `volume ${volume} stays: the stack no longer declares it; to remove it, use creel down --all-volumes or creel volume rm`;
+export function orphanWarning(volume: string, reason = "the stack no longer declares it"): string {
+  return `volume ${volume} stays: ${reason}; to remove it, use creel down --all-volumes or creel volume rm`;
 }

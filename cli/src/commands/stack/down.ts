@@ -46,7 +46,7 @@ export function down(command: Command, bind: Bind): void {
     .addOption(
       new Option(
         "--all-volumes",
-        "like --volumes, including those that the stack no longer declares",
+        "like --volumes, including those of mounted paths and those that the stack no longer declares",
       ).implies({ volumes: true }),
     )
     .option("--force", "do not ask before removing volumes or another project's stack")

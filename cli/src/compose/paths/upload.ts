@@ -113,7 +113,7 @@ class UploadPlanner {
       ? " (as a directory, although the name suggests a file)"
       : "";
     const note = isNew
-      ? `creating volume ${Volume} on the task's node${asFile}, which creel down -v deletes; copy files to it with creel volume cp`
+      ? `creating volume ${Volume} on the task's node${asFile}; copy files to it with creel volume cp`
       : `using the data in volume ${Volume}`;
     const isUnsent = mounted.uses.length > 0 && mounted.mayUpload && !mounted.declared && mounted.hasContent;
     const unsent = `${note}; local files are not uploaded (use creel volume cp)`;

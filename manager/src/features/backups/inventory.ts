@@ -4,7 +4,7 @@ import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { joinedServices } from "@creel/shared/stack";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
-import { createdOn, Locations, seriesOf, stateOf } from "../../state/locations/mod.ts";
+import { createdOn, Locations, seriesOf, serviceNameOf, stateOf } from "../../state/locations/mod.ts";
 import { isPerNode, perView, type StoreView } from "../../state/store/mod.ts";
 import { directoryInstances } from "./directories.ts";
 import { exclusionBy, mountsOf } from "./labels.ts";
@@ -15,9 +15,7 @@ export function recordedInstances(view: StoreView, name: string): VolumeInstance
   const locations = Locations.of(view);
   const copies = locations.copiesOf(name).filter(({ settled }) => settled);
   return copies.map((copy) => {
-    const users = Object.keys(copy.users).flatMap(
-      (user) => view.serviceByName(user.replace(/\.(\d+|\*)$/, "")) ?? [],
-    );
+    const users = Object.keys(copy.users).flatMap((user) => view.serviceByName(serviceNameOf(user)) ?? []);
     const candidates = new Set([...users, ...(copies.length === 1 ? locations.servicesOf(name) : [])]);
     const services = [...candidates].filter((service) => mountsOf(service, name).length > 0);
     return {

@@ -8,10 +8,11 @@ import { isPublic } from "@creel/shared/public-address";
 import { joinedServices } from "@creel/shared/stack";
 import { shortList } from "../../diagnostics/causes/placement.ts";
 import { serviceSubject } from "../../diagnostics/causes/problem.ts";
-import { isComposeService } from "../../orchestration/loops/identity/policy.ts";
+import { isComposeService, volumesOfAllReplicas } from "../../orchestration/loops/identity/policy.ts";
 import { whyNotOn } from "../../orchestration/scheduler/mod.ts";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
+import { Locations, serviceNameOf } from "../../state/locations/mod.ts";
 import {
   acceptsTasks,
   acceptsTraffic,
@@ -67,6 +68,14 @@ const CHECKS: Check[] = [
     advice: "place them again with creel service restart SERVICE",
   },
   {
+    kind: "split-volume",
+    fails: (service, view) =>
+      volumesOfAllReplicas(view, service).some((name) => isSplit(view, service, name)),
+    summary: "replicas on different nodes have separate volumes of one name, and see different files",
+    advice:
+      "scale the service to 0, merge the files on one node, and run creel volume adopt VOLUME NODE; or set max_replicas_per_node to keep them apart",
+  },
+  {
     kind: "no-check",
     fails: (service) => isSite(service) && policyOf(service.spec).checkPath === undefined,
     summary: "deployments check only the first page of a site, which may work without its database",
@@ -93,6 +102,11 @@ function isOnOneNode(service: Service, view: StoreView): boolean {
   if (!acceptsTraffic(first) || joinedServices(first.spec.container).length > 0) return false;
   const others = view.nodes().filter((node) => node.id !== first.nodeId && acceptsTasks(node));
   return others.length > 0 && whyNotOn(view, first, others) === undefined;
+}
+
+function isSplit(view: StoreView, { spec }: Service, name: string): boolean {
+  const copies = Locations.of(view).copiesOf(name);
+  return copies.filter(({ users }) => Object.keys(users).map(serviceNameOf).includes(spec.name)).length > 1;
 }
 
 function isOpenDatabasePort({ protocol, targetPort, hostIp }: PortConfig): boolean {

@@ -7,7 +7,7 @@ import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { taskName } from "../../diagnostics/causes/format.ts";
 import { serviceVerdicts } from "../../diagnostics/status/verdicts.ts";
-import { forgetVolumesOn } from "../../state/locations/mod.ts";
+import { forgetDispensableVolumesOn } from "../../state/locations/mod.ts";
 import { isDown, isDrained, isReady, occupiesNode } from "../../state/store/mod.ts";
 import type { ProcedureType, Progress, StepIo, Turn } from "../procedures/procedure.ts";
 import { cancelMove, describePinnedDirectory, movableVolumes, moveVolumes } from "./data.ts";
@@ -189,5 +189,10 @@ function remove(turn: Turn<NodeDrain>): Progress<NodeDrain> {
     (volume && `it has the data of ${volume}`) ||
     describePinnedDirectory(view, node.id);
   if (problem) return { failure: `${procedure.subject} stays in the cluster: ${problem}` };
-  return { actions: [{ kind: { $case: "removeNode", value: node.id } }, ...forgetVolumesOn(node.id, view)] };
+  return {
+    actions: [
+      { kind: { $case: "removeNode", value: node.id } },
+      ...forgetDispensableVolumesOn(node.id, view),
+    ],
+  };
 }

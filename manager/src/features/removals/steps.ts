@@ -20,6 +20,6 @@ export const REMOVAL: ProcedureType<"removal"> = {
     },
     { name: "inventory", applies: (data) => Boolean(data.selection), advance: listVolumes },
     { name: "volumes", applies: hasVolumes, perform: removeVolumes },
-    { name: "reports", applies: hasVolumes, advance: awaitReports },
+    { name: "reports", applies: (data) => Boolean(data.selection), advance: awaitReports },
   ],
 };

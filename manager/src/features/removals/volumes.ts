@@ -2,8 +2,16 @@
 import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DoomedVolume, type StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
-import { createdOn, isActive, operationsIn, replacesData } from "../../state/locations/mod.ts";
+import {
+  createdOn,
+  forgetCopies,
+  isActive,
+  operationsIn,
+  replacesData,
+  stateOf,
+} from "../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../state/store/mod.ts";
 import { nodeName } from "../../state/task-texts.ts";
 import { abortOperation } from "../backups/requests.ts";
@@ -104,8 +112,30 @@ export async function removeVolumes(
 }
 
 /** Until a node reports a volume as gone, the next deployment would expect its data there. */
-export function awaitReports({ view, procedure, data, now }: Turn<StackRemoval>): Progress<StackRemoval> {
+export function awaitReports(turn: Turn<StackRemoval>): Progress<StackRemoval> {
+  const { view, procedure, data, now } = turn;
   const isPending =
     now < procedure.stepSince + REPORT_MS && data.volumes.some((each) => isReported(view, each));
-  return isPending ? { waiting: "waiting for the nodes to confirm" } : {};
+  return isPending ? { waiting: "waiting for the nodes to confirm" } : forgetLostVolumes(turn);
+}
+
+/** Ends the records of the stack's lost volumes, as on a removed node. A new stack of its name would wait for their data. */
+function forgetLostVolumes({
+  view,
+  procedure,
+  data: { selection },
+}: Turn<StackRemoval>): Progress<StackRemoval> {
+  if (!selection) return {};
+  const others = otherUsers(view, procedure.subject);
+  const used = view.of(STACK_RECORDS).get(procedure.subject)?.volumes ?? [];
+  const isRemovable = (name: string): boolean =>
+    (selection.declared.includes(name) || used.includes(name)) &&
+    !selection.kept.includes(name) &&
+    !others.has(name) &&
+    (!selection.limited || selection.allowed.includes(name));
+  const actions = forgetCopies(
+    view,
+    (name, copy) => isRemovable(name) && stateOf(view, name, copy) !== "present",
+  );
+  return actions.length > 0 ? { actions } : {};
 }

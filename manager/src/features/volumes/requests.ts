@@ -6,6 +6,7 @@ import { placeOn } from "@creel/shared/places";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import { volumesOfAllReplicas } from "../../orchestration/loops/identity/policy.ts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
@@ -78,24 +79,26 @@ export function volumeWarnings(
   existing: ServiceSpec | undefined,
   view: StoreView,
 ): string[] {
-  const before = existing ? sharingWarnings(existing) : [];
+  const before = existing ? sharingWarnings(existing, view) : [];
   const known = policyOf(existing).data.volumes.map(({ source }) => source);
   const added = policyOf(spec).data.volumes.filter(
     ({ source }) => !isTemplate(source) && !known.includes(source),
   );
   return [
-    ...sharingWarnings(spec).filter((warning) => !before.includes(warning)),
+    ...sharingWarnings(spec, view).filter((warning) => !before.includes(warning)),
     ...(replicasIn(spec) === 1 ? added.flatMap(({ source }) => ambiguityWarning(source, view) ?? []) : []),
   ];
 }
 
 /** Warns if the spec lets two tasks write to one volume at the same time. */
-function sharingWarnings(spec: ServiceSpec): string[] {
+function sharingWarnings(spec: ServiceSpec, view: StoreView): string[] {
   if (spec.task?.members) return [];
   const { copies, data } = policyOf(spec);
   const written = data.volumes.filter(({ readOnly }) => !readOnly);
   const isStartFirst = copies.wantsStartFirst || copies.rollsBackStartFirst;
   const isOnePerNode = spec.task?.placement?.maxReplicas === 1;
+  const isShared = volumesOfAllReplicas(view, { spec }).length > 0;
+  const placement = isShared ? "all replicas run on that node" : "replicas on other nodes see different data";
   const warnings: string[] = [];
   for (const { source } of written) {
     if (isStartFirst)
@@ -104,7 +107,7 @@ function sharingWarnings(spec: ServiceSpec): string[] {
       );
     if (replicasIn(spec) > 1 && !isTemplate(source) && !isOnePerNode)
       warnings.push(
-        `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which corrupts a database, and replicas on other nodes see different data: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
+        `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which corrupts a database, and ${placement}: unless they are meant to share it, name it ${source}-{{.Task.Slot}}`,
       );
   }
   return warnings;

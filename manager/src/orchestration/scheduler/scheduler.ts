@@ -258,7 +258,7 @@ function bestNodePlacer({ usage, affinities, now }: RoundContext, requirements: 
 
 /**
  * Assigns each task to a node that has its data. Replicas that start together get a new volume on each of their nodes, unless
- * another service mounts it too.
+ * they share it with each other or with another service.
  */
 function assignToVolumes(
   round: RoundContext,

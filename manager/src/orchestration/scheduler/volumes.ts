@@ -1,4 +1,4 @@
-import { isNonEmpty, type Millis, maxOf, minOf } from "@creel/shared";
+import { type Millis, maxOf, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
@@ -10,8 +10,6 @@ import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
   dataVolumes,
-  failsOver,
-  forgottenMoveAdvice,
   isOnEachNode,
   Locations,
   locksVolumes,
@@ -20,13 +18,10 @@ import {
   replacedCopies,
   replacementOf,
   replacementText,
-  restoreOffer,
-  stateOf,
   userName,
 } from "../../state/locations/mod.ts";
 import {
   acceptsTasks,
-  isDown,
   isLive,
   isPerNode,
   occupiesNode,
@@ -34,10 +29,12 @@ import {
   stackOf,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { volumesOfAllReplicas } from "../loops/identity/policy.ts";
 import { DirectoryPlacement } from "./directories.ts";
 import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";
 import { commonNodes, type DataNodes } from "./requirements.ts";
+import { nodesOfUnreported, toDataNodes } from "./volume-nodes.ts";
 
 /** Clients create a stack's services one by one. The stack counts as complete once none has been created for this long. */
 const STACK_PAUSE_MS = 1_500;
@@ -141,10 +138,13 @@ export class VolumePlacement {
     }
   }
 
-  /** Whether other services mount one of the task's volumes. Then its replicas do not get a volume each. */
+  /** Whether other services or replicas share one of the task's volumes. Then its replicas do not get a volume each. */
   isShared({ serviceId }: TaskRecord): boolean {
     const service = this.#view.service(serviceId);
-    return service !== undefined && this.#colocatedServices(service).length > 1;
+    if (!service) return false;
+    return (
+      volumesOfAllReplicas(this.#view, service).length > 0 || this.#colocatedServices(service).length > 1
+    );
   }
 
   /** Until when a task with a new volume waits for further services of its stack, which may mount it too. */
@@ -188,7 +188,8 @@ export class VolumePlacement {
       ...copies,
       ...(isFurtherReplica ? named : nodesWithOldestVolume(named, name, task)).map(newCopy),
     ];
-    return candidates.length === 0 ? undefined : toDataNodes(view, name, candidates);
+    if (candidates.length > 0) return toDataNodes(view, name, candidates);
+    return task.spec.members ? undefined : nodesOfUnreported(view, name, service);
   }
 
   /** A member never gets the data of another one. */
@@ -305,41 +306,4 @@ function isTemplated({ spec }: TaskRecord, name: string): boolean {
 function isOnlyOfGlobals({ users }: VolumeCopy): boolean {
   const names = Object.keys(users);
   return names.length > 0 && names.every(isOnEachNode);
-}
-
-/** The nodes that have these copies; the text says what to do if none of them can be used. */
-function toDataNodes(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
-  const present = copies.filter((copy) => stateOf(view, name, copy) === "present");
-  const ids = new Set(present.map(({ nodeId }) => nodeId));
-  if (!isNonEmpty(present)) {
-    const offer = restoreOffer(view, name, copies[0]!);
-    return { ids, text: `${missingText(view, name, copies[0]!)}${offer && `; or ${offer}`}` };
-  }
-  const otherwise =
-    restoreOffer(view, name, present[0]) ||
-    "remove it with creel node rm --force to start with an empty volume";
-  const advice = failsOver(view, name, present[0])
-    ? "it has automatic failover (see creel failover ls)"
-    : `start it; if the machine is lost, ${otherwise}`;
-  const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId))) ? `, which is down: ${advice}` : "";
-  return {
-    ids,
-    text: `the data of volume ${name} is on ${present.map((c) => c.hostname).join(", ")}${remedy}`,
-  };
-}
-
-function missingText(view: StoreView, name: string, copy: VolumeCopy): string {
-  const was = `the data of volume ${name} was on ${copy.hostname}`;
-  const adopt = (node: string) => `creel volume adopt ${name} ${node}`;
-  switch (stateOf(view, name, copy)) {
-    case "node removed":
-      return `${was}, which was removed from the cluster: rejoin that node, or use a restored or empty volume on another node: ${adopt("NODE")}`;
-    case "replaced":
-      return `${was}, where the volume has since been recreated; to use the new one: ${adopt(copy.hostname)}`;
-    default: {
-      // A later volume elsewhere may be an unrelated or empty one, so it never replaces the advice to restore.
-      const moved = forgottenMoveAdvice(view, name, copy);
-      return `${was}, which has no such volume now: restore it, or accept an empty one, and run ${adopt(copy.hostname)}${moved && `; ${moved}`}`;
-    }
-  }
 }

@@ -5,7 +5,7 @@ export { isAccepted, keptCopiesOf, keptStandby } from "./kept-copies.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { isFenced, leasesOn } from "./leases.ts";
 export { Locations } from "./locations.ts";
-export { dataVolumes, isOnEachNode, userName } from "./names.ts";
+export { dataVolumes, isOnEachNode, serviceNameOf, userName } from "./names.ts";
 export {
   asFinishedOperation,
   involvesVolume,
@@ -20,5 +20,5 @@ export {
   replacesData,
   wasRestoredSince,
 } from "./operations.ts";
-export { forgetVolumesOn, putVolume } from "./records.ts";
+export { forgetCopies, forgetDispensableVolumesOn, putVolume } from "./records.ts";
 export { isCopyOf, standbyOf } from "./standby-copies.ts";

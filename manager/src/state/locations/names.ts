@@ -37,6 +37,11 @@ export function userName(service: Service, { slot }: TaskRecord): string {
   return isJob(service) ? name : `${name}.${slot}`;
 }
 
+/** The name of the service in a `userName` key. */
+export function serviceNameOf(user: string): string {
+  return user.replace(/\.(\d+|\*)$/, "");
+}
+
 /** Whether this `userName` key belongs to a global service. */
 export function isOnEachNode(user: string): boolean {
   return user.endsWith(".*");

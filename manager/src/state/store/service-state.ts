@@ -16,7 +16,7 @@ export function isJob(service: Pick<Service, "spec">): boolean {
 }
 
 /** Whether the service has one task on each node instead of a number of replicas. */
-export function isPerNode(service: Service): boolean {
+export function isPerNode(service: Pick<Service, "spec">): boolean {
   const mode = service.spec?.mode?.$case;
   return mode === "global" || mode === "globalJob";
 }

@@ -205,6 +205,8 @@ const RISKS: Record<RiskKind, string> = {
   "one-replica": "a service with a route and without data has one replica, and does not scale to zero",
   "one-node":
     "all replicas of a service without data or affinity run on one node, although another node is suitable",
+  "split-volume":
+    "replicas of `creel up` that should [share a volume](../data/volumes.md#share-a-volume-between-services-or-replicas) have separate ones on several nodes",
   "no-check":
     "a service with a route has no [`creel.check`](../deploy/zero-downtime.md#choose-the-page-to-check)",
   "no-memory-limit": "a service has no [memory limit](../cluster/resources.md)",
