@@ -78,12 +78,13 @@ volumes: {v: {driver_opts: {type: none, o: bind, device: ${path}}}}`;
     }
   });
 
-  it("fails no backup as an external volume with o=bind", async () => {
+  it("is backed up and restored as an external volume with o=bind", async () => {
     const server = project("server/music", "node2").write({
       "compose.yaml": `${COMPOSE.replace("./data", "music").replace("restart:", "deploy: {placement: {constraints: [node.hostname==node2]}}, restart:")}
 volumes: {music: {external: true}}`,
     });
-    const socket = `unix://${fixture.lab.socket("node2")}`;
+    const [socket, file] = [`unix://${fixture.lab.socket("node2")}`, join(server.dir, "songs/file")];
+    server.write({ "songs/file": "old" });
     await server.ok(
       "-H",
       socket,
@@ -94,14 +95,22 @@ volumes: {music: {external: true}}`,
       "-o",
       "o=bind",
       "-o",
-      `device=${server.dir}`,
+      `device=${server.dir}/songs`,
       "music",
     );
     await server.ok(...UP);
-    await until("it is listed as a gap", async () =>
-      /music .*a driver or a device/.test((await server.run(["backup", "status"])).stdout),
+    await until("it is in the backup", async () =>
+      /^music: backed up/m.test(await server.ok("backup", "run")),
     );
-    await server.ok("backup", "run");
+    server.write({ "songs/file": "new" });
+    const contents = async () => [
+      readFileSync(file, "utf8"),
+      await server.ok("stack", "exec", "app", "cat", "/data/file"),
+    ];
+    assert.match(await server.ok("backup", "restore", "music"), /songs\.replaced-/);
+    assert.deepEqual(await contents(), ["old", "old"]);
+    await server.ok("backup", "undo", "music");
+    assert.deepEqual(await contents(), ["new", "new"]);
     await server.ok("down");
   });
 

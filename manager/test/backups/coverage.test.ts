@@ -122,6 +122,22 @@ describe("backup coverage", () => {
     assert.deepEqual(problems(sim), []);
   });
 
+  it("treats an external volume with o=bind like its directory", () => {
+    const sim = cluster();
+    service(sim, "app", [volume("music")], IN_STACK);
+    const bindTo = (music: string) => {
+      const { status, description } = sim.view.node("n1")!;
+      const volumeFacts = VolumeFacts.fromPartial({ withDriver: ["music"], directories: { music } });
+      sim.setNode("n1", status, { ...description!, volumeFacts });
+      return [moments(sim), problems(sim)];
+    };
+    assert.deepEqual(bindTo("/srv/music"), [["music"], []]);
+    assert.deepEqual(bindTo("/etc"), [
+      [],
+      ["music of app is not backed up: it is a system directory of the node"],
+    ]);
+  });
+
   it("does not rely on a dump if another service uses part of the volume", () => {
     const sim = cluster();
     const isWhole = () => {

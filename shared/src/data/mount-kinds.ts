@@ -78,6 +78,12 @@ export function classifyMount(given: MountSource, volume?: Pick<Volume, "driver"
   return { kind: isWritten || kind === "system" ? kind : "configuration", storage: "path", place, isWritten };
 }
 
+/** The host directory behind an engine's volume with `o: bind`. */
+export function boundDirectoryOf(volume: Pick<Volume, "name" | "driver" | "options">): string | undefined {
+  const { storage, place } = classifyMount({ type: "volume", source: volume.name }, volume);
+  return storage === "path" ? place : undefined;
+}
+
 /** The mounts in which a container can keep data. */
 export function dataMounts<T extends MountSource>(mounts: readonly T[] = []): T[] {
   return mounts.filter((mount) => !mount.readOnly && classifyMount(mount).kind === "data");

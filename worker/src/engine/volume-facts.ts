@@ -1,5 +1,6 @@
 import type { VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { boundDirectoryOf } from "@creel/shared/mount-kinds";
 import { driverDigest, hasDriver } from "@creel/shared/owners";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
@@ -12,6 +13,9 @@ export function volumeFacts(volumes: Volume[]): VolumeFacts {
     stacks: Object.fromEntries(stacks.filter(([, stack]) => STACK_NAME.test(stack))),
     anonymous: volumes.filter(({ labels }) => ANONYMOUS_LABEL in labels).map(({ name }) => name),
     withDriver: withDriver.map(({ name }) => name),
+    directories: Object.fromEntries(
+      withDriver.map((volume) => [volume.name, boundDirectoryOf(volume)]).filter(([, path]) => path),
+    ),
     drivers: Object.fromEntries(
       withDriver.map(({ name, driver, options }) => [name, driverDigest(driver, options)]),
     ),

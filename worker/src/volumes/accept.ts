@@ -6,7 +6,7 @@ import { isFolder } from "@creel/shared/volume-mounts";
 import { permanentError, type StepContext } from "./environment.ts";
 import { resolved } from "./folders.ts";
 import { markAsChosen } from "./lineage.ts";
-import { findVolume, requireUnused } from "./volume.ts";
+import { findVolume, hostDirectoryOf, requireUnused } from "./volume.ts";
 
 /** The node's part of `creel volume adopt`. */
 export async function acceptPlace(context: StepContext, { name, serviceIds }: AcceptPlace): Promise<void> {
@@ -20,8 +20,8 @@ export async function acceptPlace(context: StepContext, { name, serviceIds }: Ac
     return requireUnused(context, { name, mountpoint: name });
   });
   await context.places.accept(name, serviceIds);
-  const volume = isFolder(name) ? undefined : await findVolume(context, name);
-  const path = isFolder(name) ? resolved(name) : volume?.mountpoint;
+  const directory = await hostDirectoryOf(context, name);
+  const path = directory ? resolved(directory) : (await findVolume(context, name))?.mountpoint;
   if (path && pathExists(path)) await markAsChosen(context, path);
   context.describeNode();
 }

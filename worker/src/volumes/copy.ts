@@ -5,7 +5,6 @@ import { join } from "node:path";
 import type { LocalCopy } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Copy, Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
-import { isFolder } from "@creel/shared/volume-mounts";
 import { changesOf } from "./changes.ts";
 import { requireDiskSpace, withDiskReserve } from "./disk-space.ts";
 import type { StepContext } from "./environment.ts";
@@ -16,7 +15,7 @@ import { flush, outputOf, requireProgram, splitAtNul } from "./programs.ts";
 import { rsync, rsyncLocally } from "./rsync.ts";
 import { ensureScratchVolume, requireExchangeable } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
-import { dataVolume, findVolume, requireUnused } from "./volume.ts";
+import { dataVolume, findVolume, hostDirectoryOf, requireUnused } from "./volume.ts";
 
 /** Runs one copy pass from another node's volume into the operation's scratch volume, and syncs it to disk. */
 export function copy(outer: StepContext, request: Copy): Promise<void> {
@@ -48,8 +47,9 @@ export async function copyLocally(outer: StepContext, request: LocalCopy): Promi
   if (last) await requireUnused(outer, source);
   if (first) await requireExchangeable(outer, to);
   const scratch = await ensureScratchVolume(outer, to, { labels, empty: first });
-  const target = isFolder(to) ? join(stagingDirOf(outer, to), DATA) : scratch.mountpoint;
-  if (first && isFolder(to)) await removeTree(target);
+  const directory = await hostDirectoryOf(outer, to);
+  const target = directory ? join(stagingDirOf(outer, directory), DATA) : scratch.mountpoint;
+  if (first && directory) await removeTree(target);
   mkdirSync(target, { recursive: true, mode: 0o700 });
   const changes = await changesOf(outer, source.mountpoint, request);
   requireDiskSpace(target, changes.bytes);

@@ -10,7 +10,7 @@ import { hasContent } from "../places/content.ts";
 import { permanentError, type StepContext } from "./environment.ts";
 import { DATA } from "./mirror.ts";
 import { isMountPoint, isOwnEntry } from "./mount-points.ts";
-import { dataVolume, move, type Place, requireUnused } from "./volume.ts";
+import { dataVolume, hostDirectoryOf, move, type Place, requireUnused, requireVolume } from "./volume.ts";
 
 /** Resolves a host path or a volume name. A volume must have been created at `createdAt` (0: any time). */
 export async function resolveDataPlace(
@@ -19,7 +19,10 @@ export async function resolveDataPlace(
   createdAt: number,
 ): Promise<Place> {
   await context.places.require(name, "read");
-  return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
+  const directory = await hostDirectoryOf(context, name);
+  if (directory === undefined) return await dataVolume(context, name, createdAt);
+  if (!isFolder(name)) await requireVolume(context, name, createdAt);
+  return { ...dataFolder(directory), name };
 }
 
 /** Returns the directory or regular file at this path; throws if there is none. */

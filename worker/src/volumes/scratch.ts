@@ -27,10 +27,12 @@ import {
   creationTime,
   dataVolume,
   findVolume,
+  hostDirectoryOf,
   move,
   removeUnusedVolume,
   removeVolume,
   requireUnused,
+  requireVolume,
   usersOf,
 } from "./volume.ts";
 
@@ -56,12 +58,12 @@ export async function ensureScratchVolume(
  */
 export async function requireExchangeable(context: StepContext, name: string): Promise<void> {
   await context.places.require(name, "restore");
-  const place = isFolder(name) ? name : (await findVolume(context, name))?.mountpoint;
+  const directory = await hostDirectoryOf(context, name);
+  const place = directory ?? (await findVolume(context, name))?.mountpoint;
   if (place === undefined || !pathExists(place)) return;
   const path = resolved(place);
   // a host directory may itself be a mount point, in which case its entries are swapped
-  const inner =
-    isFolder(name) && statSync(path).isDirectory() ? mountPointsIn(path)[0] : mountPointWithin(path);
+  const inner = directory && statSync(path).isDirectory() ? mountPointsIn(path)[0] : mountPointWithin(path);
   if (inner !== undefined)
     throw permanentError(
       `${name} cannot be replaced while ${inner} is a mount point on ${hostname()}: unmount that, or restore elsewhere with --to and copy the files`,
@@ -77,24 +79,28 @@ export async function install(context: StepContext, request: Install): Promise<P
   for (const name of request.volumes) {
     await requireUndoSource(context, name, request.suffix, undoSourceOf(name));
     await requireExchangeable(context, name);
-    const place = isFolder(name) ? { name, mountpoint: name } : await findVolume(context, name);
-    if (place && request.volumes.length > 1) await requireUnused(context, place);
+    const directory = await hostDirectoryOf(context, name);
+    const place = directory ? { name, mountpoint: directory } : await findVolume(context, name);
+    // the swap of a directory does not see the containers that mount it as a volume
+    const isBound = directory !== undefined && directory !== name;
+    if (place && (isBound || request.volumes.length > 1)) await requireUnused(context, place);
   }
   for (const name of request.volumes) {
     const undoSource = undoSourceOf(name);
+    const directory = await hostDirectoryOf(context, name);
     // an empty scratch volume lets the cleanup find the staging directory
-    if (isFolder(name)) await ensureScratchVolume(context, name, {});
+    if (directory) await ensureScratchVolume(context, name, {});
     // the lineage of a file or mount point does not move with its content
-    const source = isFolder(name) && (undoSource ?? join(stagingDirOf(context, name), DATA));
+    const source = directory && (undoSource ?? join(stagingDirOf(context, directory), DATA));
     const lineage = source && pathExists(source) ? await readLineage(context, source) : undefined;
-    const where = isFolder(name)
-      ? await installFolder(context, name, request.suffix, undoSource)
+    const where = directory
+      ? await installFolder(context, directory, request.suffix, undoSource)
       : await installVolume(context, name, request, undoSource);
     await context.places.accept(name);
     if (!request.isMove)
       await markAsChosen(context, (await resolveDataPlace(context, name, 0)).mountpoint, lineage);
     if (where !== "") kept[name] = where;
-    if (!isFolder(name)) numbers[name] = creationTime(await dataVolume(context, name, 0));
+    if (!isFolder(name)) numbers[name] = creationTime(await requireVolume(context, name, 0));
   }
   context.describeNode();
   return { numbers, kept, message: Object.values(kept).join(", ") };
@@ -110,11 +116,12 @@ async function requireUndoSource(
   undoSource: string | undefined,
 ): Promise<void> {
   if (undoSource === undefined) return;
-  const isThere = isFolder(name)
-    ? pathExists(undoSource) || hasStartedSwap(context, name)
+  const directory = await hostDirectoryOf(context, name);
+  const isThere = directory
+    ? pathExists(undoSource) || hasStartedSwap(context, directory)
     : (await findVolume(context, undoSource)) || (await findVolume(context, keptNameOf(name, suffix)));
   if (!isThere)
-    throw permanentError(`${isFolder(name) ? "" : "volume "}${undoSource} was removed from ${hostname()}`);
+    throw permanentError(`${directory ? "" : "volume "}${undoSource} was removed from ${hostname()}`);
 }
 
 /** Returns the name of the volume that retains the previous content; empty if there was none. */
@@ -166,7 +173,8 @@ export async function cleanUpOperation(context: StepContext, { uninstall }: Clea
   await completeInstalls(context);
   for (const scratch of await scratchVolumes(context, `${SCRATCH_PREFIX}${context.operationId}-`)) {
     const name = scratch.labels[SCRATCH_FOR_LABEL]!;
-    if (isFolder(name)) await cleanUpStaging(context, name);
+    const directory = await hostDirectoryOf(context, name);
+    if (directory) await cleanUpStaging(context, directory);
     const volume =
       uninstall.includes(name) && !pathExists(scratch.mountpoint) && (await findVolume(context, name));
     if (volume && (await usersOf(context, volume)).length === 0) await removeVolume(context, name);

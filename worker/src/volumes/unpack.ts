@@ -4,7 +4,6 @@ import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
-import { isFolder } from "@creel/shared/volume-mounts";
 import { hasContent } from "../places/content.ts";
 import { downloadWal, replayWal } from "./continuous/replay.ts";
 import { withDiskReserve } from "./disk-space.ts";
@@ -12,10 +11,11 @@ import { DUMP_FILE, removeRestoreContainer, resolveRestoreCommand, restoreDump }
 import { permanentError, type StepContext } from "./environment.ts";
 import { stagingDirOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
-import { flush } from "./programs.ts";
+import { flush, outputOf } from "./programs.ts";
 import { isResticAtLeast, restic } from "./restic.ts";
 import { ensureScratchVolume, requireExchangeable } from "./scratch.ts";
 import { STATE_FILE } from "./state.ts";
+import { hostDirectoryOf } from "./volume.ts";
 
 /** Fills the operation's scratch volume from a snapshot. restic reads each file again, and compares it with the snapshot. */
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
@@ -29,11 +29,12 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     const scratch = await ensureScratchVolume(context, request.volume, { empty: true });
     const isFiles = method !== "dump" && method !== "state";
     // a volume is unpacked next to its scratch directory, so that removing the scratch volume always cleans it up
-    const isStaged = isFolder(request.volume) && !trial;
+    const directory = trial ? undefined : await hostDirectoryOf(context, request.volume);
+    const isStaged = directory !== undefined;
     const target = isStaged
-      ? stagingDirOf(context, request.volume)
+      ? stagingDirOf(context, directory)
       : join(dirname(scratch.mountpoint), "unpacked");
-    if (isStaged && !isFiles)
+    if (directory === request.volume && !isFiles)
       throw permanentError(`snapshot ${id.slice(0, 8)} is a dump: restore it into a volume`);
     if (!trial) await requireExchangeable(context, request.volume);
     await removeTree(target);
@@ -53,7 +54,7 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     if (wal.status === "rejected") throw wal.reason;
     // a directory stored without a mirror has its own name, or that of its symlink's target
     const [only = DATA, ...others] = readdirSync(target);
-    const stored = others.length === 0 && isFolder(snapshot.volume) ? only : DATA;
+    const stored = others.length === 0 ? only : DATA;
     const singleFile = method === "dump" ? DUMP_FILE : STATE_FILE;
     const expected = isFiles ? stored : singleFile;
     const path = join(target, expected);
@@ -83,6 +84,7 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
       if (!hasContent(scratch.mountpoint))
         throw permanentError(`the restore command has written nothing to ${dump.target}`);
       rmSync(path);
+      if (isStaged) await outputOf(context, ["cp", "-aT", "--reflink=auto", scratch.mountpoint, data]);
     }
     if (!trial) await flush(context, target);
   });

@@ -7,6 +7,7 @@ import { isWithin } from "@creel/shared/data-files";
 import { syncDirectory } from "@creel/shared/durable-file";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { boundDirectoryOf, classifyPath } from "@creel/shared/mount-kinds";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { permanentError, type VolumeEnvironment } from "./environment.ts";
@@ -24,13 +25,27 @@ export function findVolume({ engine }: WithEngine, name: string): Promise<Volume
   return engine.volumes.inspect({ name }).catch(unless("no_such_volume"));
 }
 
-/** Returns the volume; throws unless it is a plain local one that was created at `createdAt` (0: any time). */
-export async function dataVolume(context: WithEngine, name: string, createdAt: number): Promise<Volume> {
+/** The host path that has the data: the name itself, or the directory of a volume with `o=bind`, unless it is the system's. */
+export async function hostDirectoryOf(context: WithEngine, name: string): Promise<string | undefined> {
+  if (isFolder(name)) return name;
+  const volume = await findVolume(context, name);
+  const path = volume && boundDirectoryOf(volume);
+  return path && !classifyPath(path).isProtected ? path : undefined;
+}
+
+/** Returns the volume; throws unless it was created at `createdAt` (0: any time). */
+export async function requireVolume(context: WithEngine, name: string, createdAt: number): Promise<Volume> {
   const volume = await findVolume(context, name);
   if (!volume || (createdAt !== 0 && createdAt !== creationTime(volume)))
     throw permanentError(
       `the data of volume ${name} is missing on ${hostname()}: the volume was removed, or created again`,
     );
+  return volume;
+}
+
+/** Like {@link requireVolume}, and throws unless it is a plain local volume. */
+export async function dataVolume(context: WithEngine, name: string, createdAt: number): Promise<Volume> {
+  const volume = await requireVolume(context, name, createdAt);
   if (volume.driver !== "local" || volume.options.device !== undefined)
     throw permanentError(
       `volume ${name} of ${hostname()} is not on its own disk: a driver or a device has its data`,

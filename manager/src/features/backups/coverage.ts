@@ -12,7 +12,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { isPerNode, type StoreView } from "../../state/store/mod.ts";
 import { type BackupExclusionReason, bindMountExclusion, directoryInstances } from "./directories.ts";
-import { allInstances, isStoredByDriver } from "./inventory.ts";
+import { allInstances, storageExclusion } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
 import { resultOf } from "./results.ts";
 import { STATE_SERIES } from "./settings.ts";
@@ -45,8 +45,7 @@ function placeOf(view: StoreView, instance: VolumeInstance): BackupPlace {
   const label = exclusionBy(services, name);
   let reason: BackupExclusionReason | undefined;
   if (!included) reason = intentional(label ? `excluded by the label ${label}` : "its node was removed");
-  if (!label && isStoredByDriver(view, name, instance.nodeId))
-    reason = gap("a driver or a device has its data; if that is a host directory, mount its path instead");
+  if (!label) reason = storageExclusion(view, instance) ?? reason;
   return {
     ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
     Node: instance.hostname,

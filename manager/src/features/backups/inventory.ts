@@ -6,7 +6,7 @@ import { joinedServices } from "@creel/shared/stack";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { createdOn, Locations, seriesOf, serviceNameOf, stateOf } from "../../state/locations/mod.ts";
 import { isPerNode, perView, type StoreView } from "../../state/store/mod.ts";
-import { directoryInstances } from "./directories.ts";
+import { type BackupExclusionReason, bindMountExclusion, directoryInstances } from "./directories.ts";
 import { exclusionBy, mountsOf } from "./labels.ts";
 import { linkedInstances, stateOn, type VolumeInstance } from "./volume-instance.ts";
 
@@ -28,7 +28,7 @@ export function recordedInstances(view: StoreView, name: string): VolumeInstance
       services,
       included:
         services.length > 0 &&
-        !isStoredByDriver(view, name, copy.nodeId) &&
+        !storageExclusion(view, { name, nodeId: copy.nodeId, services }) &&
         !(services.some(isPerNode) && !view.node(copy.nodeId)) &&
         exclusionBy(services, name) === "",
       series: seriesOf(view, name, copy.hostname),
@@ -36,9 +36,23 @@ export function recordedInstances(view: StoreView, name: string): VolumeInstance
   });
 }
 
-/** Whether the node's volume has a driver or a device. The spec does not show that for an external volume. */
-export function isStoredByDriver(view: StoreView, name: string, nodeId: string): boolean {
-  return view.node(nodeId)?.description?.volumeFacts?.withDriver.includes(name) ?? false;
+/**
+ * Why the storage of a node's volume keeps it from being backed up. The spec does not show that for an external volume. One with
+ * `o=bind` follows the rules for its directory.
+ */
+export function storageExclusion(
+  view: StoreView,
+  { name, nodeId, services }: Pick<VolumeInstance, "name" | "nodeId" | "services">,
+): BackupExclusionReason | undefined {
+  const facts = view.node(nodeId)?.description?.volumeFacts;
+  if (!facts?.withDriver.includes(name)) return undefined;
+  const path = Object.hasOwn(facts.directories, name) ? facts.directories[name] : undefined;
+  if (path === undefined) return { text: "a driver or a device has its data", isAcceptable: false };
+  const reasons = services.flatMap((service) =>
+    mountsOf(service, name).map((mount) => bindMountExclusion(view, service, mount, path)),
+  );
+  if (reasons.includes(undefined)) return undefined;
+  return reasons.find((reason) => !reason?.isAcceptable) ?? reasons[0];
 }
 
 /** The recorded copies of all volumes, by name. */

@@ -16,7 +16,7 @@ import { DATA } from "../mirror.ts";
 import { flush, outputOf, runProgram } from "../programs.ts";
 import { rsyncLocally } from "../rsync.ts";
 import { ensureScratchVolume, requireExchangeable } from "../scratch.ts";
-import { move } from "../volume.ts";
+import { hostDirectoryOf, move } from "../volume.ts";
 import { completeGeneration } from "./store.ts";
 
 /** Fills a restore's scratch copy. The standby stays as it is in case the restore fails. */
@@ -31,8 +31,9 @@ export async function unpackStandby(context: StepContext, step: StandbyStep): Pr
   if (isFile && !isFolder(volume)) throw permanentError(`${step.volume} is a file: restore it to a path`);
   await requireExchangeable(context, volume);
   const scratch = await ensureScratchVolume(context, volume, { empty: true });
-  const to = isFolder(volume) ? join(stagingDirOf(context, volume), DATA) : scratch.mountpoint;
-  if (isFolder(volume)) {
+  const directory = await hostDirectoryOf(context, volume);
+  const to = directory ? join(stagingDirOf(context, directory), DATA) : scratch.mountpoint;
+  if (directory) {
     await removeTree(dirname(to));
     mkdirSync(dirname(dirname(to)), { recursive: true });
     mkdirSync(dirname(to), { mode: 0o700 });
