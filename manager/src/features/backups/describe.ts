@@ -22,11 +22,11 @@ import { nodeName } from "../../state/task-texts.ts";
 import { streamProblems } from "./continuous/status.ts";
 import { placesOf } from "./coverage.ts";
 import { allRecordedInstances, isPerNodeInstance, unrecordedInstances } from "./inventory.ts";
-import { restoreWarning } from "./nearly-empty.ts";
+import { hasSize, restoreWarning } from "./nearly-empty.ts";
 import { isNewerThanRecoveredState } from "./plan/newer-data.ts";
 import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
 import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
-import { hasSize, resultOf } from "./results.ts";
+import { resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
 import { isLost, type VolumeInstance } from "./volume-instance.ts";
 

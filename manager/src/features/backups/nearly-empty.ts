@@ -6,13 +6,17 @@ import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { SHRINK } from "@creel/shared/shrink";
 import { operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
-import { hasSize } from "./results.ts";
 import { formatToMinute } from "./times.ts";
 import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 
 const shortId = ({ id }: RepositorySnapshot): string => id.slice(0, 8);
 const sizeText = ({ bytes, time }: RepositorySnapshot): string =>
   `${humanSize(bytes)} on ${formatToMinute(time)}`;
+
+/** Whether the size of a snapshot is known. One without a moment may lack it. */
+export function hasSize({ bytes, moment }: { bytes: number; moment: string }): boolean {
+  return bytes > 0 || moment !== "";
+}
 
 /** The last large backup, if this snapshot or standby copy has the data from after it had shrunk. */
 function largerBackup(view: StoreView, snapshot: RepositorySnapshot): RepositorySnapshot | undefined {

@@ -3,6 +3,7 @@ import { timeText } from "@creel/shared/cron";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../../state/store/mod.ts";
 import { streamStatusOf } from "./continuous/status.ts";
+import { hasSize } from "./nearly-empty.ts";
 
 /** The latest backup and verification results of a series, for the API. */
 export function resultOf(view: StoreView, series: string): BackupResult {
@@ -15,9 +16,4 @@ export function resultOf(view: StoreView, series: string): BackupResult {
     ...(record?.verifiedAt && { VerifiedAt: timeText(record.verifiedAt) }),
     VerifyError: record?.verifyFailure?.message ?? "",
   };
-}
-
-/** Whether the size of a snapshot is known. One without a moment may lack it. */
-export function hasSize({ bytes, moment }: { bytes: number; moment: string }): boolean {
-  return bytes > 0 || moment !== "";
 }
