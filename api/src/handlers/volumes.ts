@@ -21,13 +21,16 @@ const ANONYMOUS = "com.docker.volume.anonymous";
 
 export function volumeHandlers(rest: RestTable, context: ApiContext): void {
   const { volumes, containers } = context.engine;
+  // evaluated for each volume, as a prune can take minutes
+  const needOf = (name: string) => context.cluster.needs().volumes.find((each) => each.name === name);
+  // the label protects what a restore has replaced before the leader has recorded it
+  const isKeptCopy = ({ name, labels, createdNanos }: Volume): boolean =>
+    needOf(name)?.isKept ??
+    (Object.hasOwn(labels, REPLACED_LABEL) && Number(createdNanos) / 1e6 + UNDO_MS > context.clock.now());
   const usageTest = async () => {
     const all = (await containers.list({ all: true, labels: {} })).containers;
-    // evaluated for each volume, as a prune can take minutes
-    const isNeeded = ({ name }: Volume) => context.cluster.needs().volumes.some((each) => each.name === name);
-    const isKeptForUndo = ({ labels, createdNanos }: Volume) =>
-      Object.hasOwn(labels, REPLACED_LABEL) && Number(createdNanos) / 1e6 + UNDO_MS > context.clock.now();
-    return (volume: Volume) => isNeeded(volume) || isKeptForUndo(volume) || refCountOf(volume, all) > 0;
+    return (volume: Volume) =>
+      needOf(volume.name) !== undefined || isKeptCopy(volume) || refCountOf(volume, all) > 0;
   };
 
   rest.add("GET /volumes", "read:volume", async (request) => {
@@ -66,12 +69,12 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("DELETE /volumes/:name", "admin:volume", async (request, reply) => {
     const { name } = request.params;
-    const sleeper = neededVolumes(context).get(name);
+    const { sleeper, isKept } = needOf(name) ?? {};
     if (sleeper) {
       const message = `remove ${name}: volume is in use by service ${sleeper}, also while that sleeps: remove the service first, or stop it with creel service scale ${sleeper}=0`;
       throw new CreelError("volume_in_use", { message });
     }
-    if (!neededVolumes(context).has(name)) await removeEndedTasks(context, name);
+    if (isKept || !needOf(name)) await removeEndedTasks(context, name);
     await volumes.remove({ name, force: flag(request.query, "force") });
     return reply.code(204).send();
   });
@@ -95,10 +98,13 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
     const isWanted = prunePredicate(filters, context.clock.now());
     const isUsed = await usageTest();
     const VolumesDeleted: string[] = [];
+    const KeptCopies: string[] = [];
     let SpaceReclaimed = 0;
     for (const volume of (await volumes.list({ sizes: true })).volumes) {
-      if (isUsed(volume) || !(all || Object.hasOwn(volume.labels, ANONYMOUS))) continue;
+      if (!(all || Object.hasOwn(volume.labels, ANONYMOUS))) continue;
       if (!isWanted(volume.labels, volume.createdNanos)) continue;
+      if (isKeptCopy(volume)) KeptCopies.push(volume.name);
+      if (isUsed(volume)) continue;
       try {
         await volumes.remove({ name: volume.name, force: false });
         VolumesDeleted.push(volume.name);
@@ -108,7 +114,7 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
       }
     }
     context.events.publishLocal("volume", "prune", "", { reclaimed: `${SpaceReclaimed}` });
-    return { VolumesDeleted, SpaceReclaimed };
+    return { VolumesDeleted, SpaceReclaimed, ...(KeptCopies.length > 0 && { KeptCopies }) };
   });
 }
 

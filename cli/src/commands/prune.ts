@@ -17,6 +17,11 @@ interface PruneSpec<K extends PruneCall> {
   all?: Record<string, string[]>;
 }
 
+/** Names the volumes that a prune has skipped. */
+export function reportKeptCopies(warn: Context["warn"], names: string[] = []): void {
+  for (const name of names) warn(`Skipped ${name}, which is a kept copy: see creel volume kept`);
+}
+
 /** Defines a command that removes unused objects after a confirmation. */
 export function definePrune<K extends PruneCall>(command: Command, bind: Bind, prune: PruneSpec<K>): void {
   filterOption(command, prune.filters, "--filter <filter>").option(
@@ -26,13 +31,16 @@ export function definePrune<K extends PruneCall>(command: Command, bind: Bind, p
   if (prune.all)
     command.option("-a, --all", "remove all unused objects, not just anonymous or dangling ones");
   command.action(
-    bind(async ({ client, print }: Context, o: { force?: boolean; all?: boolean; filter?: string[] }) => {
-      if (!o.force && !(await confirm(prune.warning))) return;
-      const query = filterQuery(o.filter, o.all ? prune.all : {});
-      const reply = await client.call<PruneCall>(prune.route, { query });
-      for (const name of prune.removed(reply as ResponseOf<K>) ?? []) print(name);
-      if ("SpaceReclaimed" in reply) print(`Total reclaimed space: ${humanSize(reply.SpaceReclaimed)}`);
-    }),
+    bind(
+      async ({ client, print, warn }: Context, o: { force?: boolean; all?: boolean; filter?: string[] }) => {
+        if (!o.force && !(await confirm(prune.warning))) return;
+        const query = filterQuery(o.filter, o.all ? prune.all : {});
+        const reply = await client.call<PruneCall>(prune.route, { query });
+        for (const name of prune.removed(reply as ResponseOf<K>) ?? []) print(name);
+        if ("KeptCopies" in reply) reportKeptCopies(warn, reply.KeptCopies);
+        if ("SpaceReclaimed" in reply) print(`Total reclaimed space: ${humanSize(reply.SpaceReclaimed)}`);
+      },
+    ),
   );
   examples(command, `creel ${command.parent!.name()} prune -f`);
 }

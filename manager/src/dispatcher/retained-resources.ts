@@ -1,14 +1,15 @@
 import { isCreelError } from "@creel/shared";
-import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import type { NeededVolume, ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Node, NodeDescription, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { serviceImages } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
-import { isNamedVolume } from "@creel/shared/volume-mounts";
+import { isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { replicasIn } from "../state/feature-state/scaling-rule.ts";
-import { isActive, leavesOriginals, replacesData } from "../state/locations/mod.ts";
+import { hasLastingUser, isActive, replacesData } from "../state/locations/mod.ts";
 import { type ChangeSet, hasChangesOf, isJob, nextTask, type StoreView } from "../state/store/mod.ts";
 
 /** Limit on the slots for which a templated volume name is expanded per node. */
@@ -20,12 +21,20 @@ interface VolumeNeed {
   sleeper: string;
 }
 
+/** A volume that is a kept copy, or else becomes one unless a service needs it. */
+interface FormerVolume {
+  nodeId: string;
+  name: string;
+  isRecorded?: boolean;
+}
+
 /**
  * The volumes and images that nodes must retain although no container uses them, as when a service sleeps or waits for a
- * drained node.
+ * drained node, and the kept copies.
  */
 export class RetainedResources {
   readonly #volumes: VolumeNeed[];
+  readonly #former: Map<string, FormerVolume[]>;
   readonly #images: string[];
   readonly #byNode = new Map<string, ServiceNeeds>();
 
@@ -35,6 +44,7 @@ export class RetainedResources {
       ...services.flatMap((service) => volumesOf(view, service)),
       ...volumesOfOperations(view),
     ];
+    this.#former = Map.groupBy(formerVolumes(view), ({ nodeId }) => nodeId);
     this.#images = serviceImages(
       services.filter((each) => maySleep(each) || isJob(each)).map(({ spec }) => spec),
     );
@@ -42,10 +52,13 @@ export class RetainedResources {
 
   of(node: Node): ServiceNeeds {
     return this.#byNode.getOrInsertComputed(node.id, () => {
-      const volumes = new Map<string, string>();
+      const volumes = new Map<string, NeededVolume>();
       for (const { namesOn, sleeper } of this.#volumes)
-        for (const name of namesOn(node)) volumes.set(name, volumes.get(name) || sleeper);
-      return { volumes: [...volumes].map(([name, sleeper]) => ({ name, sleeper })), images: this.#images };
+        for (const name of namesOn(node))
+          volumes.set(name, { name, sleeper: volumes.get(name)?.sleeper || sleeper });
+      for (const { name, isRecorded } of this.#former.get(node.id) ?? [])
+        if (isRecorded || !volumes.has(name)) volumes.set(name, { name, sleeper: "", isKept: true });
+      return { volumes: [...volumes.values()], images: this.#images };
     });
   }
 }
@@ -56,7 +69,7 @@ export function affectsRetainedResources(changes: ChangeSet): boolean {
     changes.full ||
     changes.volumes.size > 0 ||
     changes.services.values().some(({ before, after }) => hasNeeds(before) || hasNeeds(after)) ||
-    hasChangesOf(changes, OPERATIONS, FAILOVERS)
+    hasChangesOf(changes, OPERATIONS, FAILOVERS, KEPT_COPIES)
   );
 }
 
@@ -111,22 +124,40 @@ function expandedNames(service: Service, source: string, { id, description }: No
   }
 }
 
+/** Protects a moved volume on its target before the data arrives, and on its source until the operation ends. */
 function volumesOfOperations(view: StoreView): VolumeNeed[] {
-  const onNode = (nodeId: string, volumes: { name: string }[]): VolumeNeed => ({
-    sleeper: "",
-    namesOn: ({ id }) => (id === nodeId ? volumes.map(({ name }) => name) : []),
-  });
-  const operations = view.list(OPERATIONS);
-  const arriving = operations.filter((operation) => isActive(operation) && replacesData(operation));
-  // Protects a moved volume on its target before the data arrives, and thus before the source node deletes its copy.
-  const needs = arriving.map(({ toNodeId, volumes }) => onNode(toNodeId, volumes));
+  return view
+    .list(OPERATIONS)
+    .filter((operation) => isActive(operation) && replacesData(operation))
+    .map(({ fromNodeId, toNodeId, volumes }) => ({
+      sleeper: "",
+      namesOn: ({ id }) => (id === toNodeId || id === fromNodeId ? volumes.map(({ name }) => name) : []),
+    }));
+}
+
+/** Includes what is about to be recorded as a kept copy, so that no prune comes first. */
+function formerVolumes(view: StoreView): FormerVolume[] {
+  const used = view
+    .volumes()
+    .flatMap(({ id: name, copies }) =>
+      copies.filter((copy) => hasLastingUser(view, copy)).map(({ nodeId }) => ({ nodeId, name })),
+    );
+  const left = view
+    .list(OPERATIONS)
+    .filter((each) => replacesData(each) && each.fromNodeId !== each.toNodeId)
+    .flatMap(({ fromNodeId: nodeId, volumes }) =>
+      volumes.flatMap(({ name, toCreatedAt }) => (toCreatedAt === 0 ? [] : { nodeId, name })),
+    )
+    .filter(({ nodeId, name }) => !view.volume(name)?.copies.some((copy) => copy.nodeId === nodeId));
   // The volumes on the old node contain the writes that a failover lost.
-  for (const { fromNodeId, volumes } of view.list(FAILOVERS))
-    for (const { kept } of volumes) needs.push(onNode(fromNodeId, [{ name: kept }]));
-  // After a restore on another node, the original volumes are not pruned until the record of the restore expires.
-  for (const { fromNodeId, volumes } of operations.filter(leavesOriginals))
-    needs.push(onNode(fromNodeId, volumes));
-  return needs;
+  const failed = view
+    .list(FAILOVERS)
+    .flatMap(({ fromNodeId: nodeId, volumes }) => volumes.map(({ kept: name }) => ({ nodeId, name })));
+  const recorded = view
+    .list(KEPT_COPIES)
+    .filter(({ standby, isObsolete }) => !standby && !isObsolete)
+    .map(({ nodeId, name }) => ({ nodeId, name, isRecorded: true }));
+  return [...used, ...left, ...failed, ...recorded].filter(({ name }) => !isFolder(name));
 }
 
 /** Depends only on the spec, so that sleeping and waking send no messages to the nodes. */

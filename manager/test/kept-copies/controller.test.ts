@@ -104,6 +104,8 @@ describe("a volume that a promotion has left behind", () => {
   it("never expires if an earlier release has kept it", async () => {
     const cluster = new Cluster();
     cluster.sim.setVolumes("n2", ["data.replaced-20260101-000000"]);
+    const { status, description = assert.fail() } = cluster.sim.view.requireNode("n2");
+    cluster.sim.setNode("n2", status, { ...description, featureLevel: 6 });
     assert.deepEqual(await cluster.after(0).then(() => cluster.after(400)), []);
     assert.partialDeepStrictEqual(cluster.sim.view.list(KEPT_COPIES), [
       { reason: "replaced", originals: ["data"] },

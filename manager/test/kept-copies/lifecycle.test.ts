@@ -1,12 +1,13 @@
 // docs/data/kept-copies.md: how copies are found, when they expire, and when a command may remove one.
 import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { KeptCopyController } from "../../src/features/kept-copies/controller.ts";
-import { keptCopyId } from "../../src/features/kept-copies/discover.ts";
 import { keptCopies } from "../../src/features/kept-copies/feature.ts";
+import { keptCopyId } from "../../src/state/locations/mod.ts";
 import { DataCluster, type Fields, generation } from "../support/data-cluster.ts";
 import { aNode, putNode } from "../support/specs.ts";
 
@@ -60,21 +61,45 @@ describe("kept copies", () => {
       cluster.operation({ kind: "move", fromNodeId: "n2", toNodeId: "n1", ...fields });
     }
 
-    it("by their names, and never expire", async () => {
-      cluster.sim.setVolumes("n2", [REPLACED, "data.standby-0123456789ab", "data.old"]);
+    /** n2 has these volumes, with the label of a former copy of `data`. */
+    function setAside(...names: string[]): void {
+      cluster.sim.setVolumes("n2", names);
+      const { status, description = assert.fail() } = cluster.view.requireNode("n2");
+      const setAside = Object.fromEntries(names.map((name) => [name, "data"]));
+      cluster.sim.setNode("n2", status, {
+        ...description,
+        volumeFacts: VolumeFacts.fromPartial({ setAside }),
+      });
+    }
+
+    it("not by their names", async () => {
+      cluster.sim.setVolumes("n2", [REPLACED, "data.standby-0123456789ab"]);
+      assert.deepEqual(await found(), []);
+    });
+
+    it("by their labels, and never expire", async () => {
+      setAside(REPLACED, "data.standby-0123456789ab");
       assert.deepEqual(await found(), [`n2 ${REPLACED} replaced`, "n2 data.standby-0123456789ab abandoned"]);
       assert.partialDeepStrictEqual(copies()[0], { originals: ["data"], bytes: 7, time: cluster.sim.now });
     });
 
     it("as abandoned standby copies, which do not expire with a volume beside them", async () => {
       cluster.keep(keptCopyId("n2", "data"), { name: "data", reason: "left", ancestor: generation(5) });
-      cluster.sim.setVolumes("n2", ["data.standby-0123456789ab"]);
+      setAside("data.standby-0123456789ab");
       assert.deepEqual(await found(), ["n2 data.standby-0123456789ab abandoned"]);
     });
 
     it("on the node that a volume has left", async () => {
       moved({ stoppedAt: 77 });
       assert.deepEqual([await found(), copies()[0]?.time], [["n2 data left expires"], 77]);
+    });
+
+    it("on a node that is down, and measured when it returns", async () => {
+      moved();
+      cluster.sim.kill("n2");
+      assert.deepEqual(await found(), ["n2 data left"]);
+      cluster.sim.revive("n2");
+      assert.deepEqual(await found(), ["n2 data left expires"]);
     });
 
     const NOT_LEFT: Record<string, () => void> = {
@@ -84,7 +109,6 @@ describe("kept copies", () => {
       "was a restore in place": () => moved({ kind: "restore", toNodeId: "n2" }),
       "ended before that volume was created": () => moved({ phaseSince: cluster.sim.now }),
       "is followed by a restore": () => [moved(), cluster.beginRestore()],
-      "has left a node that is down": () => [moved(), cluster.sim.kill("n2")],
       "has left a volume that a service uses": () => cluster.operation({ kind: "move" }),
     };
     for (const [title, change] of Object.entries(NOT_LEFT))
@@ -97,7 +121,7 @@ describe("kept copies", () => {
     for (const ancestor of [generation(5), undefined])
       it(`again after a restore has renamed one that ${ancestor ? "expires" : "must stay"}`, async () => {
         cluster.keep(keptCopyId("n2", "data"), { name: "data", reason: "left", time: 77, ancestor });
-        cluster.sim.setVolumes("n2", [REPLACED]);
+        setAside(REPLACED);
         assert.deepEqual(
           [await found(), copies()[0]?.time],
           [[`n2 ${REPLACED} replaced${ancestor ? " expires" : ""}`], 77],
@@ -112,7 +136,7 @@ describe("kept copies", () => {
     });
 
     it("after the return of a node that went down before it could be asked", async () => {
-      cluster.sim.setVolumes("n2", [REPLACED]);
+      setAside(REPLACED);
       cluster.operation({ toNodeId: "n3", volumes: [{ name: "/srv/files", kept: "/srv/files.old" }] });
       cluster.onStep = () => void cluster.sim.kill("n3");
       await after(0);

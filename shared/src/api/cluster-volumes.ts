@@ -52,7 +52,16 @@ export interface KeptCopy {
   Node: string;
   /** The volumes and directories whose data it has. */
   Of: string[];
-  Reason: "replaced" | "left" | "abandoned" | "newer" | "unrelated" | "shrunk" | "emptied";
+  Reason:
+    | "replaced"
+    | "left"
+    | "dropped"
+    | "later"
+    | "abandoned"
+    | "newer"
+    | "unrelated"
+    | "shrunk"
+    | "emptied";
   /** The time of its data. */
   Time: string;
   /** Bytes on disk; -1: not measured. */

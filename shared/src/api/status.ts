@@ -36,6 +36,7 @@ export type ProblemKind =
   | "commits-waiting"
   | "standby-stale"
   | "older-data"
+  | "later-volume"
   | "failed-over"
   | "failover-blocked"
   | "second-writer"

@@ -38,7 +38,12 @@ export interface VolumeApi {
   "DELETE /volumes/:name": { query: { force?: boolean }; status: 204 };
   "POST /volumes/prune": {
     query: FilterQuery;
-    response: { VolumesDeleted: string[]; SpaceReclaimed: number };
+    response: {
+      VolumesDeleted: string[];
+      SpaceReclaimed: number;
+      /** The volumes that were skipped because they are kept copies. Absent if there are none. */
+      KeptCopies?: string[];
+    };
   };
   /** Makes services use the volume of this name on a node. If the node has none, an empty one is created. */
   "POST /creel/volumes/:name/adopt": { body: Static<typeof AdoptSchema>; status: 204 };

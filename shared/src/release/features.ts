@@ -34,6 +34,9 @@ export const REPLICA_RESTARTS: Feature = { what: "restarting one replica", level
 /** `ServiceSpec.exposed` */
 export const EXPOSED_PORTS: Feature = { what: "waiting for exposed ports", level: 7 };
 
+/** Kept copies with the reason `later`. An older leader would delete the volume of one that was found empty. */
+export const LATER_VOLUMES: Feature = { what: "keeping later volumes", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

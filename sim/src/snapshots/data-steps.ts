@@ -15,6 +15,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { advanced, headOf, newLineage, withGeneration } from "@creel/shared/lineage";
 import { hasShrunk } from "@creel/shared/shrink";
+import { REPLACED_LABEL } from "@creel/shared/volume-mounts";
 import type { Machine } from "../machine.ts";
 import type { World } from "../world.ts";
 import { type Data, type DataDisk, emptyDisk, type StoredGeneration } from "./data-disk.ts";
@@ -143,7 +144,7 @@ export class DataSteps {
     const kept: Record<string, string> = {};
     for (const name of volumes) {
       const [data, old] = [disk.scratch.get(`${operationId}/${name}`), disk.volumes.get(name)];
-      if (data && old?.writes.length) this.#put(machine, `${name}.${suffix}`, old);
+      if (data && old?.writes.length) this.#put(machine, `${name}.${suffix}`, old, name);
       if (data) this.#put(machine, name, { ...data, lineage: { ...data.lineage, chosenAt: now } });
       else if (!old) throw missing("the new copy");
       disk.scratch.delete(`${operationId}/${name}`);
@@ -155,8 +156,8 @@ export class DataSteps {
     };
   }
 
-  #put(machine: Machine, name: string, data: Data): void {
-    machine.engine.createVolume(name);
+  #put(machine: Machine, name: string, data: Data, original?: string): void {
+    machine.engine.createVolume(name, original ? { [REPLACED_LABEL]: original } : {});
     this.diskOf(machine).volumes.set(name, data);
   }
 
@@ -177,6 +178,7 @@ export class DataSteps {
       return {
         measured: data && {
           bytes: sizeOf(data),
+          isEmpty: data.writes.length === 0,
           ancestor: data.lineage.isFinal ? headOf(data.lineage) : undefined,
         },
       };
@@ -218,7 +220,7 @@ export class DataSteps {
       }
       case "set-aside": {
         const data = complete(disk, copy);
-        if (data) this.#put(machine, `${name}.standby-${copy.id}`, structuredClone(data));
+        if (data) this.#put(machine, `${name}.standby-${copy.id}`, structuredClone(data), name);
         return {};
       }
       default:

@@ -5,6 +5,7 @@ import { headOf } from "@creel/shared/lineage";
 import { pathExists } from "@creel/shared/local-files";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
+import { hasContent } from "../places/content.ts";
 import { diskUsage } from "./changes.ts";
 import { permanentError, type StepContext } from "./environment.ts";
 import { readLineage } from "./lineage.ts";
@@ -20,7 +21,7 @@ export async function doKeptCopyStep(
     throw permanentError(`the disk of ${name} is not mounted on ${hostname()}`);
   const path = isFolder(name) ? name : (await findVolume(context, name))?.mountpoint;
   if (path === undefined || !pathExists(path)) return undefined;
-  if (action === "measure") return await measure(context, path);
+  if (action === "measure") return { ...(await measure(context, path)), isEmpty: !hasContent(path) };
   if (isFolder(name)) {
     await requireUnused(context, { name, mountpoint: path });
     await removeTree(path);

@@ -4,6 +4,7 @@ import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { humanSize } from "../../output/format.ts";
 import { confirm } from "../../prompt.ts";
+import { reportKeptCopies } from "../prune.ts";
 
 interface Options {
   force?: boolean;
@@ -22,7 +23,7 @@ export function prune(command: Command, bind: Bind): void {
   examples(command, "creel system prune -f", "creel system prune -af --filter until=24h");
 }
 
-async function run({ client, print }: Context, o: Options): Promise<void> {
+async function run({ client, print, warn }: Context, o: Options): Promise<void> {
   const volumes = o.volumes ? ", unused anonymous volumes" : "";
   const images = o.all ? "unused images" : "dangling images";
   const warning = `This removes all stopped containers, unused networks, ${images}, the build cache${volumes}.`;
@@ -37,8 +38,11 @@ async function run({ client, print }: Context, o: Options): Promise<void> {
   show("containers", containers.ContainersDeleted, containers.SpaceReclaimed);
   show("networks", (await client.call("POST /networks/prune", { query })).NetworksDeleted);
   if (o.volumes) {
-    const { VolumesDeleted, SpaceReclaimed } = await client.call("POST /volumes/prune", { query });
+    const { VolumesDeleted, SpaceReclaimed, KeptCopies } = await client.call("POST /volumes/prune", {
+      query,
+    });
     show("volumes", VolumesDeleted, SpaceReclaimed);
+    reportKeptCopies(warn, KeptCopies);
   }
   const { ImagesDeleted, SpaceReclaimed } = await client.call("POST /images/prune", {
     query: filterQuery(o.filter, o.all ? { dangling: ["false"] } : {}),

@@ -9,6 +9,8 @@ import { formatList, type ListOptions, type ListView, listOptions } from "../../
 const REASONS: Record<KeptCopy["Reason"], string> = {
   replaced: "replaced by a restore or move",
   left: "left on its former node",
+  dropped: "dropped by its service or stack",
+  later: "later than the volume in use",
   abandoned: "standby copy without an original",
   newer: "standby copy that may be newer",
   unrelated: "standby copy of other data",

@@ -9,12 +9,18 @@ import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { relationTo } from "@creel/shared/lineage";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { Controller, ControllerContext } from "../../orchestration/controllers/controller.ts";
-import { isAccepted, keptStandby, replacementOf } from "../../state/locations/mod.ts";
+import {
+  asksForChoice,
+  isAccepted,
+  keptCopyId,
+  keptStandby,
+  replacementOf,
+} from "../../state/locations/mod.ts";
 import { type ChangeSet, hasChangesOf, isReady, type StoreView } from "../../state/store/mod.ts";
 import { instancesNamed } from "../backups/inventory.ts";
 import { checkLineage } from "../backups/lineage/check.ts";
 import { runVolumeStep } from "../backups/steps.ts";
-import { discoverKeptCopies, isStillKept, keptCopyId } from "./discover.ts";
+import { discoverKeptCopies, isStillKept } from "./discover.ts";
 import { expiryOf, hasShrunkSince, isSurplus, whyNeeded } from "./rules.ts";
 import { measure, removeData } from "./steps.ts";
 
@@ -64,8 +70,13 @@ export class KeptCopyController implements Controller {
   async #record(context: ControllerContext, copy: KeptCopy): Promise<void> {
     const { id, nodeId, name, originals, reason, time } = copy;
     const view = context.view();
-    // the copy of a node that has just gone down is discovered again when that returns
-    if (this.#absent.has(`${id} ${time}`) || !isReady(view.node(nodeId))) return;
+    // Its node may return after the operation's record has expired. A directory, which no prune removes, waits for that.
+    if (!isReady(view.node(nodeId))) {
+      if (reason === "left" && !isFolder(name))
+        await context.propose([write([KEPT_COPIES.put(copy, ABSENT)])]);
+      return;
+    }
+    if (this.#absent.has(`${id} ${time}`)) return;
     const measured = await measure(context, view, copy);
     if (!measured) return void this.#absent.add(`${id} ${time}`);
     // a later restore renames a volume that was left on its node
@@ -90,7 +101,12 @@ export class KeptCopyController implements Controller {
       .filter(
         ({ id, nodeId, standby }) => standby && nodeId === node.id && !held.some((each) => each.id === id),
       );
+    // a forgotten move may have filled a volume that was empty
+    const empty = view()
+      .list(KEPT_COPIES)
+      .filter(({ nodeId, reason, isObsolete }) => nodeId === node.id && reason === "later" && isObsolete);
     const writes = [
+      ...empty.map((copy) => KEPT_COPIES.put({ ...copy, bytes: -1, isObsolete: false }, copy.meta.version)),
       ...unknown.map((copy) => keptStandby({ ...copy, nodeId: node.id }, "newer")),
       // measuring them shows whether they exist
       ...doubtful.map((copy) => KEPT_COPIES.put({ ...copy, bytes: -1 }, copy.meta.version)),
@@ -107,7 +123,9 @@ async function maintain(context: ControllerContext, copy: WithMeta<KeptCopy>): P
   if (change === undefined) return;
   const { id, meta } = copy;
   const next: ObjectWrite =
-    change === "forget" ? KEPT_COPIES.remove(id) : KEPT_COPIES.put({ ...copy, ...change }, meta.version);
+    change === "forget"
+      ? KEPT_COPIES.remove(id, meta.version)
+      : KEPT_COPIES.put({ ...copy, ...change }, meta.version);
   await context.propose([write([next])]);
 }
 
@@ -116,10 +134,12 @@ async function changeOf(
   view: StoreView,
   copy: WithMeta<KeptCopy>,
 ): Promise<Partial<KeptCopy> | "forget" | undefined> {
-  const { nodeId, bytes, ancestor, originals, standby } = copy;
-  if (originals.some((name) => replacementOf(view, name))) return undefined;
+  const { nodeId, name, reason, bytes, ancestor, originals, standby } = copy;
+  if (originals.some((each) => replacementOf(view, each))) return undefined;
   if (!isStillKept(view, copy)) return "forget";
-  if (standby && !copy.isAccepted && isAccepted(view, copy)) return { isAccepted: true };
+  // the record stays as long as the node reports the volume, which would otherwise be recorded again
+  if (copy.isObsolete && !standby) return undefined;
+  if (asksForChoice(copy) && isAccepted(view, copy)) return { isAccepted: true };
   if (ancestor && hasShrunkSince(view, copy)) return { ancestor: undefined };
   if (!isReady(view.node(nodeId))) return undefined;
   if (copy.isObsolete) return await removeData(context, view, copy).then(() => "forget");
@@ -128,7 +148,13 @@ async function changeOf(
     const source = view.list(STANDBY_COPIES).find(({ keptGeneration }) => keptGeneration === copy.id);
     if (source) await measure(context, view, { ...copy, standby: source });
     const measured = await measure(context, view, copy);
-    return measured ? { bytes: measured.bytes } : "forget";
+    if (standby || isFolder(name)) return measured ? { bytes: measured.bytes } : "forget";
+    return {
+      bytes: measured?.bytes ?? 0,
+      ancestor: reason === "left" ? measured?.ancestor : undefined,
+      // a command on the wrong node creates an empty volume
+      isObsolete: reason === "later" && (!measured || measured.isEmpty === true),
+    };
   }
   if (whyNeeded(view, copy)) return undefined;
   if (isSurplus(view, copy)) return { isObsolete: true };

@@ -8,7 +8,8 @@ import { isReady } from "../../state/store/mod.ts";
 import { nodeName } from "../../state/task-texts.ts";
 import { requireIdle } from "../backups/requests.ts";
 import { KeptCopyController } from "./controller.ts";
-import { describeKeptCopy, keptCopiesIn, keptCopyRisks } from "./report.ts";
+import { formerVolumes, keptCopyRecords } from "./record.ts";
+import { describeKeptCopy, keptCopiesIn, keptCopyRisks, laterVolumeProblems } from "./report.ts";
 import { whyNeeded } from "./rules.ts";
 import { removeData } from "./steps.ts";
 
@@ -32,7 +33,13 @@ async function remove(
   // first, so that no restore reads a partly deleted copy
   if (copy.standby) await control(write([KEPT_COPIES.put({ ...copy, isObsolete: true })]));
   await removeData({ peers }, view, copy);
-  await control(write([KEPT_COPIES.remove(id)]));
+  // until its node reports that the volume is gone, it would be recorded again
+  const isReported = formerVolumes(await replica.linearizableView(), 0).some((each) => each.id === id);
+  if (!isReported) return void (await control(write([KEPT_COPIES.remove(id)])));
+  // the leader may have forgotten it meanwhile
+  await control(write([KEPT_COPIES.put({ ...copy, isObsolete: true })])).catch(async (error: unknown) => {
+    if ((await replica.linearizableView()).of(KEPT_COPIES).get(id)) throw error;
+  });
 }
 
 /** Former states of data that stay on the nodes. */
@@ -42,7 +49,9 @@ export const keptCopies = {
       if (!stored) throw invalid("only the leader records a kept copy");
     }),
   ],
+  loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "kept copies", run: keptCopyRecords }]),
   controllers: () => ({ "kept copies": new KeptCopyController() }),
+  problems: ({ view }) => laterVolumeProblems(view),
   risks: keptCopyRisks,
   serve: (manager) => ({
     list: (): Promise<KeptCopy[]> => list(manager),

@@ -7,21 +7,22 @@ import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { shortList } from "../../diagnostics/causes/placement.ts";
-import { serviceSubject } from "../../diagnostics/causes/problem.ts";
+import { type DetectedProblem, serviceSubject } from "../../diagnostics/causes/problem.ts";
 import { isAccepted } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { nodeName } from "../../state/task-texts.ts";
-import { servicesMounting } from "../backups/inventory.ts";
+import { instancesNamed, servicesMounting } from "../backups/inventory.ts";
 import { formatToSecond } from "../backups/times.ts";
 import { formatVolumeName } from "../backups/volume-instance.ts";
 import { isStillKept } from "./discover.ts";
 import { expiryOf } from "./rules.ts";
 
-/** Oldest first. */
+/** Oldest first. A later volume counts once it is known to have files. */
 export function keptCopiesIn(view: StoreView): WithMeta<KeptCopy>[] {
   return view
     .list(KEPT_COPIES)
-    .filter((copy) => !copy.isObsolete && isStillKept(view, copy))
+    .filter(({ isObsolete, reason, bytes }) => !isObsolete && (reason !== "later" || bytes >= 0))
+    .filter((copy) => isStillKept(view, copy))
     .sort((a, b) => a.time - b.time);
 }
 
@@ -39,6 +40,30 @@ export function describeKeptCopy(view: StoreView, copy: WithMeta<KeptCopy>): Sho
     Size: bytes,
     ...(expiry !== undefined && { Expires: timeText(expiry) }),
   };
+}
+
+export function laterVolumeProblems(view: StoreView): DetectedProblem[] {
+  return keptCopiesIn(view).flatMap((copy): DetectedProblem | [] => {
+    const { id, name, nodeId, reason, meta } = copy;
+    if (reason !== "later" || isAccepted(view, copy)) return [];
+    const live = instancesNamed(view, name).find(({ services }) => services.length > 0);
+    if (!live?.services[0]) return [];
+    const host = nodeName(view, nodeId);
+    return {
+      ID: `later-volume/${id}`,
+      Kind: "later-volume",
+      Severity: "critical",
+      Subject: serviceSubject(live.services[0]),
+      Summary: `${host} has a later volume ${name} than the one in use on ${live.hostname}`,
+      since: meta.createdAt,
+      alertDelay: 0,
+      causes: () => [
+        "a manager that returns from a snapshot forgets that the data has moved; both volumes are kept",
+        `to use the later one, scale ${shortList(live.services.map(({ spec }) => spec.name))} to 0 and run: creel volume adopt ${name} ${host}`,
+        `to go on with the one in use: creel volume adopt ${name} ${live.hostname}`,
+      ],
+    };
+  });
 }
 
 export function keptCopyRisks(view: StoreView): Risk[] {

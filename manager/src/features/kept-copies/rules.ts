@@ -3,6 +3,8 @@
 // | reason            | the copy                                             | is removed automatically                          |
 // |-------------------|------------------------------------------------------|---------------------------------------------------|
 // | left, replaced    | stayed on a former node, or a restore replaced it    | after 30 days, if the live data descends from it  |
+// | dropped           | is a volume that its service or stack has dropped    | never                                             |
+// | later             | has a live volume's name, and was created after it   | never                                             |
 // | shrunk            | is the standby copy from before a large shrink       | once the data has half of its former size again   |
 // | emptied           | is that from before a task started on an empty place | if a later and a larger one have the same reason  |
 // | unrelated         | is the standby copy of data that was swapped by hand | likewise                                          |
@@ -12,8 +14,9 @@ import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { UNDO_MS } from "@creel/shared/volume-mounts";
-import { keptCopiesOf, replacementOf } from "../../state/locations/mod.ts";
+import { asksForChoice, keptCopiesOf, replacementOf } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { nodeName } from "../../state/task-texts.ts";
 import { instancesNamed } from "../backups/inventory.ts";
 import { rewindOf } from "../backups/lineage/rewinds.ts";
 import { formatVolumeName, isLost } from "../backups/volume-instance.ts";
@@ -50,13 +53,15 @@ export function isSurplus(view: StoreView, copy: KeptCopy): boolean {
 }
 
 /** Why the copy may be the last or newest one of its data; undefined if it is not. */
-export function whyNeeded(view: StoreView, { originals }: KeptCopy): string | undefined {
-  for (const name of originals) {
+export function whyNeeded(view: StoreView, copy: KeptCopy): string | undefined {
+  for (const name of copy.originals) {
     const what = formatVolumeName(name);
     if (replacementOf(view, name)) return `${what} is being restored or moved`;
     for (const instance of instancesNamed(view, name).filter(({ services }) => services.length > 0)) {
       if (isLost(view, instance)) return `${what} is unavailable on ${instance.hostname}`;
       if (rewindOf(view, instance)) return `${what} has returned to older data`;
+      if (copy.reason === "later" && asksForChoice(copy))
+        return `${what} may have moved to ${nodeName(view, copy.nodeId)}`;
     }
   }
   return undefined;

@@ -15,6 +15,7 @@ import { checkFeatures } from "../../control/features.ts";
 import type { RequestContext } from "../../control/proposal.ts";
 import type { LoopContext } from "../../orchestration/loops/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { keepVolumesOf } from "../kept-copies/record.ts";
 
 /** One round of the loop for one deployment. */
 export interface Round {
@@ -78,6 +79,12 @@ export function rejectionOf(attempt: () => void): string | undefined {
 
 /** Removes a service without the checks of a request. */
 export const serviceRemoval = (id: string): Action => ({ kind: { $case: "removeService", value: id } });
+
+/** Removes a service from a stack that goes on, so that its volumes become kept copies. */
+export function requestRemoval(round: Round, service: Service): void {
+  request(round, { $case: "removeService", value: service.id });
+  round.actions.push(...keepVolumesOf(round.view, service, round.now));
+}
 
 export function requestUpdate(round: Round, { id, meta }: Service, spec: ServiceSpec): void {
   request(round, {

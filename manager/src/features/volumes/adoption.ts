@@ -3,7 +3,7 @@ import { REWINDS } from "@creel/shared/kinds/backups";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { ManagerContext } from "../../feature.ts";
-import { keptCopiesOf } from "../../state/locations/mod.ts";
+import { asksForChoice, keptCopiesOf } from "../../state/locations/mod.ts";
 import { servicesWriting } from "../../state/locations/places.ts";
 import { isReady } from "../../state/store/mod.ts";
 import { rewindId } from "../backups/lineage/rewinds.ts";
@@ -11,7 +11,7 @@ import { runVolumeStep } from "../backups/steps.ts";
 
 const TIMEOUT_MS = 60_000;
 
-/** Accepts a volume or host directory as it is on a node: in the managers' records and the node's. That settles a rewind or shrink. */
+/** Accepts a volume or host directory as it is on a node: in the managers' records and the node's. That settles a rewind, shrink or later volume. */
 export async function adopt(
   { replica, peers, control }: ManagerContext,
   name: string,
@@ -26,7 +26,7 @@ export async function adopt(
   await runVolumeStep(peers, node, step, { timeoutMs: TIMEOUT_MS });
   const latest = await replica.linearizableView();
   const rewind = latest.of(REWINDS).get(rewindId({ nodeId, name }));
-  const kept = keptCopiesOf(latest, name).filter(({ standby, isAccepted }) => standby && !isAccepted);
+  const kept = keptCopiesOf(latest, name).filter(asksForChoice);
   const writes = [
     ...(rewind ? [REWINDS.remove(rewind.id)] : []),
     ...kept.map((copy) => KEPT_COPIES.put({ ...copy, isAccepted: true })),

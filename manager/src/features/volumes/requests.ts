@@ -20,12 +20,13 @@ import {
 import { servicesWriting } from "../../state/locations/places.ts";
 import { isDown, isReady, occupiesNode, type StoreView } from "../../state/store/mod.ts";
 import { requireIdle } from "../backups/requests.ts";
+import { keepReplaced } from "../kept-copies/record.ts";
 
 /**
  * Declares a node's volume to be the authoritative copy, even if it is empty. It replaces the copies that are missing or on
- * down nodes or, if there are none, all other copies.
+ * down nodes or, if there are none, all other copies. Those that still exist become kept copies.
  */
-export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
+export function adoptVolume({ name, nodeId }: AdoptVolume, { view, clock }: RequestContext): Proposal {
   const node = view.requireNode(nodeId);
   requireIdle(view, name);
   const isRecordedByNode = isFolder(name) || placeOn(node, name) !== undefined;
@@ -53,7 +54,15 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
   );
   const adopted = { ...newCopy(node), settled: true, users };
   return {
-    actions: [putVolume(name, [...copies.filter((copy) => !merged.includes(copy)), adopted])],
+    actions: [
+      putVolume(name, [...copies.filter((copy) => !merged.includes(copy)), adopted]),
+      ...keepReplaced(
+        view,
+        name,
+        replaced.filter((copy) => !isHere(copy)),
+        Math.floor(clock.now()),
+      ),
+    ],
     id: name,
     warnings: [],
   };

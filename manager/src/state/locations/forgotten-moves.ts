@@ -4,28 +4,37 @@ import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { hostnameOf } from "@creel/shared/node-name";
 import { hasLeft, occupiesNode, type StoreView } from "../store/mod.ts";
 import { createdOn, UNKNOWN } from "./copies.ts";
+import { keptCopyId } from "./kept-copies.ts";
 import { Locations } from "./locations.ts";
-import { operationsIn } from "./operations.ts";
+import { operationsIn, replacesData } from "./operations.ts";
 
-/** Advice if another node has a later volume of this name that no record explains; otherwise empty. */
-export function forgottenMoveAdvice(
-  view: StoreView,
-  name: string,
-  { nodeId, createdAt }: Pick<VolumeCopy, "nodeId" | "createdAt">,
-): string {
-  if (createdAt <= UNKNOWN || Locations.of(view).copiesOf(name).length !== 1) return "";
-  const isExplained = (node: Node): boolean =>
-    node.id === nodeId ||
-    view.list(KEPT_COPIES).some((kept) => kept.name === name && kept.nodeId === node.id) ||
-    operationsIn(view).some(
-      ({ toNodeId, volumes }) =>
-        toNodeId === node.id &&
-        volumes.some((each) => each.name === name && each.toCreatedAt === createdOn(node, name)),
-    );
-  const [latest] = view
+type Instance = Pick<VolumeCopy, "nodeId" | "createdAt">;
+
+/** The nodes that have a later volume of this name than its only recorded one, without a known cause. The latest comes first. */
+export function nodesWithLaterVolume(view: StoreView, name: string, { nodeId, createdAt }: Instance): Node[] {
+  if (createdAt <= UNKNOWN || Locations.of(view).copiesOf(name).length !== 1) return [];
+  const timeOn = (node: Node): number => createdOn(node, name) ?? 0;
+  const isExplained = (node: Node): boolean => {
+    const kept = view.of(KEPT_COPIES).get(keptCopyId(node.id, name));
+    if (kept && (kept.reason !== "later" || kept.isAccepted)) return true;
+    return operationsIn(view).some((operation) => {
+      const { fromNodeId, toNodeId, phaseSince, volumes } = operation;
+      const volume = replacesData(operation) && volumes.find((each) => each.name === name);
+      if (!volume) return false;
+      const hasLeftIt =
+        fromNodeId === node.id && volume.toCreatedAt !== 0 && timeOn(node) * 1000 < phaseSince;
+      return hasLeftIt || (toNodeId === node.id && volume.toCreatedAt === timeOn(node));
+    });
+  };
+  return view
     .nodes()
-    .filter((node) => (createdOn(node, name) ?? 0) > createdAt && !hasLeft(node) && !isExplained(node))
-    .sort((a, b) => (createdOn(b, name) ?? 0) - (createdOn(a, name) ?? 0));
+    .filter((node) => node.id !== nodeId && timeOn(node) > createdAt && !hasLeft(node) && !isExplained(node))
+    .sort((a, b) => timeOn(b) - timeOn(a));
+}
+
+/** Advice if another node has a later volume of this name; otherwise empty. */
+export function forgottenMoveAdvice(view: StoreView, name: string, instance: Instance): string {
+  const [latest] = nodesWithLaterVolume(view, name, instance);
   if (!latest) return "";
   const host = hostnameOf(latest);
   const first = Locations.of(view).tasksOf(name).some(occupiesNode) ? "scale its services to 0 and " : "";

@@ -1,7 +1,16 @@
 export { createdOn, existsOnAnyNode, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
-export { forgottenMoveAdvice } from "./forgotten-moves.ts";
-export { isAccepted, keptCopiesOf, keptStandby } from "./kept-copies.ts";
+export { forgottenMoveAdvice, nodesWithLaterVolume } from "./forgotten-moves.ts";
+export {
+  asksForChoice,
+  hasLastingUser,
+  isAccepted,
+  keptCopiesOf,
+  keptCopyId,
+  keptPlace,
+  keptStandby,
+  leavesKeptCopies,
+} from "./kept-copies.ts";
 export { failsOver, restoreOffer, seriesOf } from "./last-backup.ts";
 export { isFenced, leasesOn } from "./leases.ts";
 export { Locations } from "./locations.ts";

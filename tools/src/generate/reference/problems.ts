@@ -59,6 +59,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "a volume or directory has [returned to older data](../data/snapshots.md) than one of its copies has",
     "at once",
   ],
+  "later-volume": [
+    "another node has a [later volume](../data/snapshots.md#if-the-manager-has-forgotten-a-move) of the same name than the one that a service uses",
+    "at once",
+  ],
   "failed-over": [
     "a service has [failed over](../data/failover.md#after-a-failover), and nobody has acknowledged that",
     "at once",

@@ -13,7 +13,7 @@ import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
 import { isJob, stackOf, withRequestedPorts } from "../../../state/store/mod.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
 import { isChangedManually } from "../manual-changes.ts";
-import { actionFor, isDue, type Round, rejectionOf, request, serviceIn, serviceRemoval } from "../round.ts";
+import { actionFor, isDue, type Round, rejectionOf, request, requestRemoval, serviceIn } from "../round.ts";
 import { targetOf } from "../target.ts";
 import { convertedData } from "./converted-data.ts";
 
@@ -23,7 +23,7 @@ const STOPPING_MS = 30_000;
 /** Removes the next of the services that the deployment is to remove. Returns true if none is left. */
 export function removeObsolete(round: Round): boolean {
   const [service] = obsoleteServices(round);
-  if (service) request(round, { $case: "removeService", value: service.id });
+  if (service) requestRemoval(round, service);
   return !service;
 }
 
@@ -57,11 +57,11 @@ export function displace(round: Round, step: DeploymentStep): boolean {
 }
 
 /** Removes a service ahead of time, since the service `by` takes over `what`. Takes two rounds. */
-export function removeFirst(round: Round, { id, spec }: Service, by: string, what: string): void {
+export function removeFirst(round: Round, service: Service, by: string, what: string): void {
+  const { id, spec } = service;
   const { displaced } = round.deployment;
   // Store the spec one round before the removal, so that a new leader can always restore the service.
-  if (displaced.some((each) => each.spec?.name === spec?.name))
-    request(round, { $case: "removeService", value: id });
+  if (displaced.some((each) => each.spec?.name === spec?.name)) requestRemoval(round, service);
   else displaced.push({ id, spec, by });
   round.warnings.push(`removing service ${spec?.name} first, because ${by} takes over its ${what}`);
 }
@@ -148,7 +148,7 @@ function restore(round: Round, { spec, by }: DisplacedService): boolean {
     if (!successor || !kept)
       request(round, { $case: "createService", value: targetOf(view, withRequestedPorts(spec), undefined) });
     else if (isNew && step && !convertedData(round, { step, service: successor, before: spec }))
-      round.actions.push(serviceRemoval(successor.id));
+      requestRemoval(round, successor);
     else warnings.push(`service ${spec.name} was not restored: ${by} still uses its ${kept}`);
   });
   if (error !== undefined) warnings.push(`service ${spec.name} cannot be restored: ${error}`);

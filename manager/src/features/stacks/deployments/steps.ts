@@ -19,7 +19,15 @@ import { type Observation, observe, phaseOf } from "../rollout/observation.ts";
 import { type Probation, probationOf } from "../rollout/probation.ts";
 import { fixesSite, siteWatchOf } from "../rollout/sites.ts";
 import { rolloutWrites, setState } from "../rollout/state.ts";
-import { type Round, rejectionOf, request, requestUpdate, serviceIn, serviceRemoval } from "../round.ts";
+import {
+  type Round,
+  rejectionOf,
+  request,
+  requestRemoval,
+  requestUpdate,
+  serviceIn,
+  serviceRemoval,
+} from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
 import { awaitDataWriters } from "./data-writers.ts";
@@ -181,8 +189,7 @@ function apply(round: Round, step: DeploymentStep): void {
       const status = { iteration: 1, restingIteration: 1, lastExecution: round.now, schedule: undefined };
       if (hasRun)
         round.actions.push({ kind: { $case: "setJobStatus", value: { serviceId, status, ifVersion: 0 } } });
-    } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
-      request(round, { $case: "removeService", value: current.id });
+    } else if (step.becomesJob && isJob(current) !== isJob({ spec })) requestRemoval(round, current);
     // An earlier leader already applied the spec. A second update would make the new spec the rollback target.
     else if (rolloutIn(round, current) && differences.length === 0) step.wasOnProbation = true;
     else {
