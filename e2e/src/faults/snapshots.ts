@@ -61,6 +61,15 @@ export async function followAdvice(lab: Lab, kind: string, words: string): Promi
   return text;
 }
 
+/** Removes all that a user can prune on the node. Returns the notes on what was skipped. */
+export async function pruneVolumes(lab: Lab, node: string): Promise<string> {
+  const cli = creel(lab, node);
+  await cli.ok("system", "prune", "-f", "--volumes");
+  const { code, stderr } = await cli.run(["volume", "prune", "-af"]);
+  requireStatus(code, 0, stderr);
+  return stderr;
+}
+
 export function keptCopies(lab: Lab): Promise<KeptCopy[]> {
   return lab.rest("node1").get<KeptCopy[]>("/creel/kept-copies");
 }

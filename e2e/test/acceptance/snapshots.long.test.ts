@@ -1,5 +1,7 @@
 // Real databases on machines that return from a provider's snapshot, and databases that shrink by themselves.
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { buildImage } from "../../../tools/src/image.ts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { debianFiles } from "../../acceptance/images/debian.ts";
@@ -11,7 +13,13 @@ import { instant, Shop } from "../../src/database/continuous.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { distinct } from "../../src/database/programs.ts";
 import { standbyRefreshed } from "../../src/faults/disk-faults.ts";
-import { followAdvice, keptCopies, reported, returnToSnapshot } from "../../src/faults/snapshots.ts";
+import {
+  followAdvice,
+  keptCopies,
+  pruneVolumes,
+  reported,
+  returnToSnapshot,
+} from "../../src/faults/snapshots.ts";
 import { loadEverywhere } from "../../src/images/images.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
@@ -89,6 +97,74 @@ describe("PostgreSQL on a worker, which returns from a snapshot", function () {
     await rewindPostgres(fixture.lab, shop);
     await followAdvice(fixture.lab, "older-data", "backup restore");
     assert.equal((await shop.rows()).length, 5_011);
+  });
+});
+
+describe("PostgreSQL's newest rows survive a prune", function () {
+  this.timeout(1_200_000);
+  const fixture = useLab({ nodes: 2, managers: 1, diskMegabytes: 3_000 });
+  const labels = { "creel.standby": "10s" };
+  let shop: Shop;
+  const ids = (): Promise<string> =>
+    until("the rows", () => shop.sql("select string_agg(id::text, ',' order by id) from rows"), WAIT_MS, 500);
+  async function adopt(node: string): Promise<void> {
+    await shop.creel("service", "scale", "shop_db=0");
+    await until(
+      "the adoption",
+      () => shop.creel("volume", "adopt", "shop_data", node).then(() => true),
+      WAIT_MS,
+    );
+    await shop.creel("service", "scale", "shop_db=1");
+  }
+
+  before(async () => {
+    const { lab } = fixture;
+    takeOffline(lab);
+    await loadEverywhere(lab, [await officialImage()]);
+    shop = new Shop(lab);
+    await shop.creel("node", "update", "--availability=pause", "node2");
+    await shop.up({ labels });
+    await shop.creel("node", "update", "--availability=active", "node2");
+    await shop.sql("create table if not exists rows (id int)", "insert into rows values (1)");
+    await standbyRefreshed(lab, "node1", "shop_data");
+  });
+
+  it("if the only manager returns from a snapshot that was taken before a promotion", async () => {
+    const { lab } = fixture;
+    lab.disk("node1").snapshot();
+    await shop.creel("failover", "promote", "shop_db");
+    assert.equal(await ids(), "1");
+    await shop.sql("insert into rows values (2)");
+    await returnToSnapshot(lab, "node1");
+    const text = await until("the problem", async () => (await reported(lab, "later-volume"))[0], WAIT_MS);
+    assert.match(text, /node2 has a later volume shop_data .*creel volume adopt shop_data node2/s);
+    await until(
+      "the later task stops",
+      async () => (await creel(lab, "node2").ok("ps", "-q")) === "",
+      WAIT_MS,
+    );
+    assert.match(await pruneVolumes(lab, "node2"), /Skipped shop_data,/);
+    await adopt("node2");
+    assert.deepEqual([await ids(), await reported(lab, "later-volume")], ["1,2", []]);
+  });
+
+  it("after a fail-back", async () => {
+    await adopt("node1");
+    assert.equal(await ids(), "1");
+    assert.match(await pruneVolumes(fixture.lab, "node2"), /Skipped shop_data,/);
+    await adopt("node2");
+    assert.equal(await ids(), "1,2");
+  });
+
+  it("after a deployment has renamed its volume", async () => {
+    const file = join(fixture.lab.dir, "shop", "compose.yaml");
+    const original = readFileSync(file, "utf8");
+    writeFileSync(file, original.replace('"data:', '"data2:').replace('"data":', '"data2":'));
+    await shop.creel("up", "--now", "--yes", "-f", file);
+    assert.match(await pruneVolumes(fixture.lab, "node2"), /Skipped shop_data,/);
+    writeFileSync(file, original);
+    await shop.creel("up", "--now", "--yes", "-f", file);
+    assert.equal(await ids(), "1,2");
   });
 });
 

@@ -4,7 +4,13 @@ import { Project } from "../../src/clients/project.ts";
 import { FolderRepository } from "../../src/database/backups.ts";
 import { SLEEPER, standbyRefreshed } from "../../src/faults/disk-faults.ts";
 import { nodeState } from "../../src/faults/faults.ts";
-import { followAdvice, keptCopies, reported, returnToSnapshot } from "../../src/faults/snapshots.ts";
+import {
+  followAdvice,
+  keptCopies,
+  pruneVolumes,
+  reported,
+  returnToSnapshot,
+} from "../../src/faults/snapshots.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
@@ -84,7 +90,40 @@ describe("data and its copies", function () {
     assert.deepEqual(await reported(lab, "older-data"), []);
   });
 
-  it("does so if the only manager is rewound with the data, and lets the operator keep the older data [long]", async () => {
+  it("keeps the volumes that deployments leave through a prune, until they are live again or removed", async () => {
+    const { lab } = fixture;
+    project = new Project(lab, "left");
+    const placement = { constraints: ["node.hostname==node2"] };
+    const deploy = (mounts: Record<string, string>): Promise<string> => {
+      const services = Object.entries(mounts).map(([name, source]) => [
+        name,
+        { ...SLEEPER, volumes: [`${source}:/data`], deploy: { placement } },
+      ]);
+      const volumes = Object.fromEntries(Object.values(mounts).map((source) => [source, {}]));
+      project.write({ "compose.yaml": JSON.stringify({ services: Object.fromEntries(services), volumes }) });
+      return project.ok("up", "--now", "--prune", "--yes");
+    };
+    const names = async (count: number): Promise<string[]> =>
+      (await kept(count)).map(({ Name }) => Name).sort();
+    await deploy({ db: "data", queue: "jobs" });
+    await sh("echo 1 > /data/table");
+    await deploy({ db: "data2" });
+    assert.match(await pruneVolumes(lab, "node2"), /^Skipped left_data, which is a kept copy/m);
+    assert.deepEqual(await names(2), ["left_data", "left_jobs"]);
+    await deploy({ db: "data" });
+    assert.deepEqual([await rows(), await names(2)], ["1", ["left_data2", "left_jobs"]]);
+
+    await project.ok("down");
+    await pruneVolumes(lab, "node2");
+    const node2 = creel(lab, "node2");
+    assert.deepEqual((await node2.ok("volume", "ls", "-q")).split("\n"), ["left_data2", "left_jobs"]);
+    await cli("volume", "kept", "--remove", (await kept(2)).find(({ Name }) => Name === "left_jobs")!.ID);
+    await node2.ok("volume", "rm", "left_data2");
+    await kept(0);
+    assert.equal(await node2.ok("volume", "ls", "-q"), "");
+  });
+
+  it("keeps the newer standby copy if the only manager is rewound with the data, and lets the operator keep the older data [long]", async () => {
     const { lab } = fixture;
     await start("manager", "node1");
     await loseSecondRow("node1");
