@@ -35,7 +35,7 @@ describe("a kept copy is recorded", () => {
     cluster.settle();
   }
   function adopt(nodeId: string): void {
-    const context = { view: cluster.view, clock: cluster.clock };
+    const context = { view: cluster.view };
     cluster.sim.apply(...adoptVolume({ name: "data", nodeId }, context as never).actions);
   }
   function stop(): void {

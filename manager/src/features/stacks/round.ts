@@ -83,7 +83,7 @@ export const serviceRemoval = (id: string): Action => ({ kind: { $case: "removeS
 /** Removes a service from a stack that goes on, so that its volumes become kept copies. */
 export function requestRemoval(round: Round, service: Service): void {
   request(round, { $case: "removeService", value: service.id });
-  round.actions.push(...keepVolumesOf(round.view, service, round.now));
+  for (const action of keepVolumesOf(round.view, service, round.now)) round.actions.push(action);
 }
 
 export function requestUpdate(round: Round, { id, meta }: Service, spec: ServiceSpec): void {

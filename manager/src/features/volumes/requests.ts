@@ -26,7 +26,7 @@ import { keepReplaced } from "../kept-copies/record.ts";
  * Declares a node's volume to be the authoritative copy, even if it is empty. It replaces the copies that are missing or on
  * down nodes or, if there are none, all other copies. Those that still exist become kept copies.
  */
-export function adoptVolume({ name, nodeId }: AdoptVolume, { view, clock }: RequestContext): Proposal {
+export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
   const node = view.requireNode(nodeId);
   requireIdle(view, name);
   const isRecordedByNode = isFolder(name) || placeOn(node, name) !== undefined;
@@ -60,7 +60,7 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view, clock }: Requ
         view,
         name,
         replaced.filter((copy) => !isHere(copy)),
-        Math.floor(clock.now()),
+        view.time,
       ),
     ],
     id: name,
