@@ -21,14 +21,16 @@ import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
 import { allInstances } from "../backups/inventory.ts";
 import { isInUse } from "./discover.ts";
 
-/** Records dropped and later volumes, and forgets the copies that are live again. It asks no node, so nothing delays it. */
+/** Records dropped and later volumes, and forgets those that are live again. It asks no node, so nothing delays it. */
 export const keptCopyRecords: Loop = (view, changed, { now }) => {
   const { full, cluster, nodes, services, volumes } = changed;
   const hasChanged = full || cluster || nodes.size + services.size + volumes.size > 0;
   if (!hasChanged && !hasChangesOf(changed, KEPT_COPIES, OPERATIONS)) return { actions: [] };
   const records = view.of(KEPT_COPIES);
   const found = formerVolumes(view, now).filter(({ id }) => !records.get(id));
-  const live = records.list().filter((copy) => isInUse(view, copy) && !replacementOf(view, copy.name));
+  // the controller forgets the others, since a copy that a restore has renamed inherits their expiry
+  const own = records.list().filter(({ reason }) => reason === "dropped" || reason === "later");
+  const live = own.filter((copy) => isInUse(view, copy) && !replacementOf(view, copy.name));
   return {
     actions: writeIfAny([
       ...found.map((copy) => KEPT_COPIES.put(copy, ABSENT)),
