@@ -89,6 +89,39 @@ describe("the disk check of a volume or directory, on real disks", () => {
     await places.require(`${path}-later`, "write");
   });
 
+  describe("with unreadable records", () => {
+    beforeEach(() => writeFileSync(join(dir, "root/places.json"), "[[\0\0"));
+
+    it("takes no empty directory for the data, also after another restart, until it is accepted", async () => {
+      sh("umount my*; mkdir 'my disk/db'");
+      for (const access of ["write", "read"] as const) {
+        await restart();
+        await places.require(join(dir, "root"), "write");
+        for (const name of [path, `${path}-missing`])
+          await assert.rejects(places.require(name, access), /backup restore .*volume adopt /);
+        await places.require(dir, "write");
+      }
+      await places.accept(path);
+      await places.require(path, "write");
+    });
+
+    it("records a directory with data again, and allows new volumes and restores", async () => {
+      sh("touch 'my disk/db/file'");
+      await restart();
+      for (const name of [path, "new-volume"]) await places.require(name, "write");
+      await places.require(join(dir, "other"), "restore");
+      sh("umount my*");
+      await assert.rejects(places.require(path, "write"), /is not mounted/);
+    });
+
+    it("allows empty directories once the damaged file is deleted", async () => {
+      await restart();
+      await assert.rejects(places.require(path, "write"), /places\.json\.damaged/);
+      sh("rm root/places.json.damaged");
+      await places.require(path, "write");
+    });
+  });
+
   it("remembers after a restore that a task started on an empty directory", async () => {
     await places.accept(path);
     assert.equal(places.wasStartedEmpty(path, 0), true);

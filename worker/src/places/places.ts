@@ -51,6 +51,7 @@ export class Places {
 
   /** Throws `place_unavailable` unless the place allows the access. */
   async require(name: string, access: Access, user?: PlaceUser): Promise<void> {
+    if (access !== "restore") await this.#refuseForgotten(name);
     let record = await this.#recordOf(name);
     if (record.disk) {
       const place = this.#observe(name, record, await this.#checkOf(record.disk).verify(record.path));
@@ -142,6 +143,16 @@ export class Places {
     if (entries[0]?.[0] === DATA_ROOT) await this.#records.save();
     for (const [i, [name]] of entries.entries())
       if (name !== DATA_ROOT && results[i]?.condition !== "ok") await this.#currentRecord(name);
+  }
+
+  /** Without its record, an empty directory may be the mount point of the disk that has the data. */
+  async #refuseForgotten(name: string): Promise<void> {
+    const file = this.#records.get(name) ? undefined : this.#records.damagedFile();
+    const path = file && (await this.#pathOf(name));
+    if (!path || isWithin(this.#options.dataRoot, path) || hasContent(path)) return;
+    throw new CreelError("place_unavailable", {
+      message: `${path} on ${hostname()} is empty, and the node's record of its disks is unreadable (${file}): mount its disk, restore it with creel backup restore ${name}, or start empty: creel volume adopt ${name} ${hostname()}`,
+    });
   }
 
   #observe(name: string, { disk, wasWritable, writers }: PlaceRecord, result: CheckResult): Place {

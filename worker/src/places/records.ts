@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync } from "node:fs";
 import { dropOldest, type Logger, type Millis, messageOf, Semaphore } from "@creel/shared";
 import { writeDurably } from "@creel/shared/durable-file";
 import type { Disk } from "./disk.ts";
@@ -27,19 +27,30 @@ export class PlaceRecords {
   readonly #writes = new Semaphore(1);
   #records = new Map<string, PlaceRecord>();
   #isSaved = true;
+  /** Where an unreadable file is kept. It outlasts restarts, as evidence that records are missing. */
+  #damaged: string;
 
   constructor(file: string, logger: Logger) {
     this.#file = file;
     this.#logger = logger;
+    this.#damaged = `${file}.damaged`;
     try {
       this.#records = new Map(JSON.parse(readFileSync(file, "utf8")));
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "ENOENT")
-        logger.error(
-          { file, error: messageOf(error) },
-          "cannot read the recorded disks; recording them again",
-        );
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
+      logger.error({ file, error: messageOf(error) }, "cannot read the recorded disks");
+      try {
+        renameSync(file, this.#damaged);
+      } catch {
+        // the data root is read-only
+        this.#damaged = file;
+      }
     }
+  }
+
+  /** The unreadable file, until the operator deletes it. Meanwhile, a place without a record may have had one. */
+  damagedFile(): string | undefined {
+    return existsSync(this.#damaged) ? this.#damaged : undefined;
   }
 
   get(name: string): PlaceRecord | undefined {
