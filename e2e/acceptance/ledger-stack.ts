@@ -32,7 +32,7 @@ export class LedgerStack {
   }
 
   /** Returns the output of `creel up`. */
-  async up(labels: Record<string, string>, constraint: string): Promise<string> {
+  async up(labels: Record<string, string>, constraint: string, replicas = 1): Promise<string> {
     const db = {
       image: "busybox",
       pull_policy: "never",
@@ -41,7 +41,11 @@ export class LedgerStack {
       restart: "always",
       ports: [`${this.#port}:80`],
       volumes: ["data:/data"],
-      deploy: { labels: { ...labels, "creel.backup": "false" }, placement: { constraints: [constraint] } },
+      deploy: {
+        replicas,
+        labels: { ...labels, "creel.backup": "false" },
+        placement: { constraints: [constraint] },
+      },
     };
     const compose = JSON.stringify({ services: { db }, volumes: { data: {} } });
     return await this.#project().write({ "compose.yaml": compose }).ok("up", "--probation=0s");

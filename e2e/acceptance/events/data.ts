@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { busyboxImage } from "../../src/images/images.ts";
 import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
+import { LedgerStack } from "../ledger-stack.ts";
 import { dataRoot } from "../machines.ts";
 import type { World } from "../world.ts";
 
@@ -75,6 +77,21 @@ async function expectMoved(world: World, from: string): Promise<void> {
   if (node === from) world.report("exit codes", [`the database still runs on ${from}`]);
   if (existsSync(join(dataRoot(world.lab, from), "volumes", volume)))
     world.report("growth", [`${from} has kept its copy of ${volume}`]);
+}
+
+/** Deploys a new stack with two replicas and one volume. Each replica must have the files that the other has stored. */
+export async function replicatedUploads(world: World): Promise<void> {
+  const stack = new LedgerStack(world, "uploads", 8703);
+  await world.publish([await busyboxImage()]);
+  await stack.up({}, "node.platform.os==linux", 2);
+  await stack.serves();
+  stack.startWriting();
+  await delay(10_000);
+  await stack.stopWriting();
+  // concurrent requests use separate connections, which reach both replicas
+  const lost = (await Promise.all(Array.from({ length: 6 }, () => stack.lostWrites()))).flat();
+  if (lost.length > 0) world.report("data", ["a replica lacks files that another has stored"]);
+  await stack.down();
 }
 
 /** Causes an outage that is long enough that it must be reported. */

@@ -106,6 +106,27 @@ export async function loseNode(world: World): Promise<void> {
   await joinCluster(world, node);
 }
 
+/** Removes the node by force before the restore, as users of Swarm do. The database must not start empty meanwhile. */
+export async function removeLostNode(world: World): Promise<void> {
+  await backUp(world);
+  const { node, volume } = world.database();
+  const walUntil = Date.now() - WAL_LOSS_MS.withReceiver;
+  await powerOff(world, node);
+  await nodeState(world.lab, world.node(), node, "down", world.deadlineMs);
+  await world.ok(["node", "demote", node]);
+  await world.ok(["node", "rm", "--force", node]);
+  const advice = new RegExp(`creel backup restore ${volume}.*creel volume adopt ${volume}`, "s");
+  await until(
+    "status has both commands",
+    async () => advice.test((await world.creel(["status"], { quiet: true })).stdout),
+    world.deadlineMs,
+    2_000,
+  );
+  await restore(world, "--lost", walUntil);
+  await replace(world, node);
+  await joinCluster(world, node);
+}
+
 /** Follows "Recover manually" in docs/data/disaster-recovery.md. */
 export async function loseCluster(world: World): Promise<void> {
   const { lab } = world;

@@ -5,7 +5,15 @@ import type { Application } from "../application.ts";
 import type { Disruption } from "../invariants.ts";
 import type { World } from "../world.ts";
 import { besideControl, TRIALS } from "./control.ts";
-import { backUp, backUpAndRestore, drain, moveVolume, stopDatabase, unreachableRepository } from "./data.ts";
+import {
+  backUp,
+  backUpAndRestore,
+  drain,
+  moveVolume,
+  replicatedUploads,
+  stopDatabase,
+  unreachableRepository,
+} from "./data.ts";
 import {
   lateAddresses,
   lateDataDisk,
@@ -25,6 +33,7 @@ import {
   reboot,
   rebootDuringRelease,
   rebootStatelessNodes,
+  removeLostNode,
   slowDisks,
   upgrade,
 } from "./nodes.ts";
@@ -153,6 +162,8 @@ export function eventsFor(app: Application, nodes: number, onServers = false): E
       applies: several,
     },
     { name: "lose-node", run: loseNode, disruption: NODE_DOWN, applies: several },
+    { name: "remove-lost-node", run: removeLostNode, disruption: NODE_DOWN, weight: 0.5, applies: several },
+    { name: "replicated-uploads", run: replicatedUploads, weight: 0.2, applies: several },
     ...(["kill", "cut", "freeze"] as const).map((death) => ({
       name: `failover:${death}`,
       run: (world: World) => loseEachNode(world, death),

@@ -9,6 +9,8 @@ import { runAcceptance } from "../../acceptance/run.ts";
 /** Events that once showed a bug. The fix of a known failure moves its replay here. */
 const FIXED = {
   "a built image and the latest uploads survive a power failure": [notes, "release,crash"],
+  "PostgreSQL waits for its backup after node rm --force": [notes, "remove-lost-node", 3],
+  "the replicas of a new stack share their uploads": [notes, "replicated-uploads", 3],
   "a deployer previews a database with a continuous backup": [notes, "ci-preview"],
   "the generated workflows serve each pushed commit": [notes, "github-pushes,gitlab-pushes"],
   "tasks that do not listen get no connections": [
@@ -26,12 +28,12 @@ const FIXED = {
 describe("the acceptance suite finds", function () {
   this.timeout(3_600_000);
 
-  for (const [subject, [app, events]] of Object.entries(FIXED))
+  for (const [subject, [app, events, nodes = 1]] of Object.entries(FIXED))
     it(`that ${subject}`, async () => {
-      const steps = parseSteps(eventsFor(app, 1), events);
+      const steps = parseSteps(eventsFor(app, nodes), events);
       const { failures, known } = await runAcceptance({
         app,
-        nodes: 1,
+        nodes,
         steps,
         probation: "5s",
         busyMachine: true,
