@@ -78,6 +78,33 @@ describe("a complete deployment runs its release:", function () {
   );
 });
 
+describe("a database whose node was removed by force starts over", function () {
+  this.timeout(60_000);
+
+  for (const reset of ["down --volumes --yes", "service rm shop_db \n alice: creel volume rm shop_data"])
+    it(`after ${reset.replace(/ \n.*creel/, ", and")}`, async () => {
+      using cluster = new Cluster(1, { managers: 1, workers: 1 });
+      await cluster.world.setUp();
+      for (const step of [
+        "alice: creel node drain node1",
+        "alice: edit db image=postgres:17 volumes=data:/data \n alice: creel up",
+        "alice: creel node update --availability=active node1",
+        "node2: power-off \n alice: creel node rm --force node2",
+      ])
+        await succeed(cluster, step);
+      await cluster.settle();
+      assert.match((await run(cluster, "alice: creel status")).output, /restore shop_data.*adopt shop_data/);
+      assert.match(
+        (await run(cluster, "alice: creel volume rm shop_data")).output,
+        /in use by service shop_db/,
+      );
+      await succeed(cluster, `alice: creel ${reset}`);
+      await succeed(cluster, "alice: creel up");
+      await cluster.settle();
+      assert.match((await run(cluster, "alice: creel status")).output, /All is well/);
+    });
+});
+
 describe("nothing is reported as healthy from state that may be out of date:", function () {
   this.timeout(60_000);
 

@@ -114,7 +114,7 @@ export interface BuildNode {
 export interface ClusterView
   extends Pick<
       StoreView,
-      "cluster" | "nodes" | "node" | "networks" | "network" | "secrets" | "configs" | "of"
+      "cluster" | "nodes" | "node" | "networks" | "network" | "secrets" | "configs" | "volume" | "of"
     >,
     Pick<StoreView, "services" | "service" | "serviceByName" | "tasks" | "task" | "tasksOfService"> {}
 

@@ -75,7 +75,9 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
       throw new CreelError("volume_in_use", { message });
     }
     if (isKept || !needOf(name)) await removeEndedTasks(context, name);
-    await volumes.remove({ name, force: flag(request.query, "force") });
+    if (await isLost(context, name))
+      await context.cluster.control({ kind: { $case: "forgetLostVolume", value: name } });
+    else await volumes.remove({ name, force: flag(request.query, "force") });
     return reply.code(204).send();
   });
 
@@ -151,4 +153,18 @@ export function toVolume(volume: Volume): DockerVolume {
     Scope: volume.scope ?? "local",
     ...(volume.status !== undefined && { Status: JSON.parse(volume.status) }),
   };
+}
+
+/** Whether the name stands for a volume on a removed node. A volume of this node comes first, and needs no manager. */
+async function isLost({ cluster, engine }: ApiContext, name: string): Promise<boolean> {
+  const { isManager, state } = cluster.local();
+  if (!isManager || state !== "active") return false;
+  try {
+    await engine.volumes.inspect({ name });
+    return false;
+  } catch (error) {
+    if (!isCreelError(error, "no_such_volume")) return false;
+  }
+  const view = await cluster.view();
+  return view.volume(name)?.copies.some(({ nodeId }) => !view.node(nodeId)) ?? false;
 }

@@ -111,6 +111,7 @@ export function redactedView(scope: Scope): ClusterView {
   return {
     nodes: () => view.nodes(),
     node: (id) => view.node(id),
+    volume: (name) => view.volume(name),
     networks: () => view.networks().map(network),
     network: (id) => one(view.network(id), network),
     secrets: () => view.secrets().map(hideSecret),

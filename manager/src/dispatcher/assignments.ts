@@ -5,7 +5,7 @@ import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { isTemplate } from "@creel/shared/policy";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
-import { isComposeService } from "../orchestration/loops/identity/policy.ts";
+import { isComposeService } from "../state/feature-state/compose-services.ts";
 import { dataVolumes, isNeeded, leasesOn } from "../state/locations/mod.ts";
 import { awaitsPorts, isFinished, isLive, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";

@@ -31,6 +31,9 @@ export const NODE_LABEL_TEMPLATES: Feature = {
 /** The request `RestartReplica`. */
 export const REPLICA_RESTARTS: Feature = { what: "restarting one replica", level: 7 };
 
+/** The request `forget_lost_volume`. */
+export const LOST_VOLUME_REMOVAL: Feature = { what: "removing the volume of a removed node", level: 7 };
+
 /** `ServiceSpec.exposed` */
 export const EXPOSED_PORTS: Feature = { what: "waiting for exposed ports", level: 7 };
 

@@ -6,10 +6,11 @@ import { placeOn } from "@creel/shared/places";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
-import { volumesOfAllReplicas } from "../../orchestration/loops/identity/policy.ts";
+import { volumesOfAllReplicas } from "../../state/feature-state/compose-services.ts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
+  forgetCopies,
   hasUnreportedVolumes,
   Locations,
   newCopy,
@@ -19,6 +20,7 @@ import {
 } from "../../state/locations/mod.ts";
 import { servicesWriting } from "../../state/locations/places.ts";
 import { isDown, isReady, occupiesNode, type StoreView } from "../../state/store/mod.ts";
+import { servicesMounting } from "../backups/inventory.ts";
 import { requireIdle } from "../backups/requests.ts";
 import { keepReplaced } from "../kept-copies/record.ts";
 
@@ -66,6 +68,18 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
     id: name,
     warnings: [],
   };
+}
+
+/** Ends the records of an unused volume on nodes that were removed, so that the next service starts with an empty one. */
+export function forgetLostVolume(name: string, { view }: RequestContext): Proposal {
+  requireIdle(view, name);
+  const [user] = servicesMounting(view, name);
+  if (user) {
+    const message = `volume ${name} is in use by service ${user.spec.name}: remove that first, or run creel volume adopt ${name} NODE`;
+    throw new CreelError("volume_in_use", { message });
+  }
+  const actions = forgetCopies(view, (each, { nodeId }) => each === name && !view.node(nodeId));
+  return { actions, id: name, warnings: [] };
 }
 
 /** Only checks the request, since a directory's disk is recorded by its node. */

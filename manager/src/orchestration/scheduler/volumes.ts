@@ -6,6 +6,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
+import { volumesOfAllReplicas } from "../../state/feature-state/compose-services.ts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
@@ -29,7 +30,6 @@ import {
   stackOf,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import { volumesOfAllReplicas } from "../loops/identity/policy.ts";
 import { DirectoryPlacement } from "./directories.ts";
 import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";

@@ -1,6 +1,7 @@
 import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isComposeService } from "../../../state/feature-state/compose-services.ts";
 import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
 import { hasMembers } from "../../../state/serving/members.ts";
 import { findPortFailures } from "../../../state/serving/ports.ts";
@@ -16,7 +17,6 @@ import { sortByPlacement } from "../../scheduler/mod.ts";
 import { newCause, setDesiredState, stopTasks } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
 import { fillSlots, maxWaitingTasks, remainingTaskQuota } from "../fill-slots.ts";
-import { isComposeService } from "../identity/policy.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { hasExitedForGood } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
