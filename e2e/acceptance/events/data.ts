@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { creel } from "../../src/clients/cli.ts";
 import { busyboxImage } from "../../src/images/images.ts";
+import { until } from "../../src/wait.ts";
 import { lossWindows, REPORT_WITHIN_MS } from "../invariants.ts";
 import { LedgerStack } from "../ledger-stack.ts";
 import { dataRoot } from "../machines.ts";
@@ -99,5 +101,21 @@ export async function stopDatabase(world: World): Promise<void> {
   const service = `${world.app.name}_${world.database().service}`;
   await world.ok(["service", "scale", `${service}=0`]);
   await delay(REPORT_WITHIN_MS + 20_000);
+  await world.ok(["service", "scale", `${service}=1`]);
+}
+
+/** Drops the volume of the stopped database, prunes its node, and rolls back. */
+export async function pruneLeftVolume(world: World): Promise<void> {
+  const { service: key, volume, node } = world.database();
+  const service = `${world.app.name}_${key}`;
+  const format = `{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{if eq .Source "${volume}"}}{{.Target}}{{end}}{{end}}`;
+  const target = await world.ok(["service", "inspect", "--format", format, service], { quiet: true });
+  await world.ok(["service", "scale", `${service}=0`]);
+  await until("the database stops", async () => world.databases()[0]?.nodes.length === 0, world.deadlineMs);
+  await world.ok(["service", "update", "--detach", "--mount-rm", target, service]);
+  const cli = creel(world.lab, node);
+  await cli.ok("container", "prune", "-f");
+  await cli.ok("volume", "prune", "-af");
+  await world.ok(["service", "rollback", "--detach", service]);
   await world.ok(["service", "scale", `${service}=1`]);
 }

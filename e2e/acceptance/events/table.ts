@@ -10,6 +10,7 @@ import {
   backUpAndRestore,
   drain,
   moveVolume,
+  pruneLeftVolume,
   replicatedUploads,
   stopDatabase,
   unreachableRepository,
@@ -147,6 +148,13 @@ export function eventsFor(app: Application, nodes: number, onServers = false): E
       disruption: { reason: "the operator stops it" },
       weight: 0.5,
       // a site that is scaled to 0 is stopped on purpose, which is not a problem
+      applies: !app.databases.some(({ servesSite }) => servesSite),
+    },
+    {
+      name: "prune-left-volume",
+      run: pruneLeftVolume,
+      disruption: { reason: "the operator stops the database" },
+      weight: 0,
       applies: !app.databases.some(({ servesSite }) => servesSite),
     },
     { name: "move-volume", run: moveVolume, disruption: STOPPED, applies: several },

@@ -11,6 +11,7 @@ const FIXED = {
   "a built image and the latest uploads survive a power failure": [notes, "release,crash"],
   "PostgreSQL waits for its backup after node rm --force": [notes, "remove-lost-node", 3],
   "the replicas of a new stack share their uploads": [notes, "replicated-uploads", 3],
+  "a prune leaves the volume that an update has dropped": [notes, "prune-left-volume"],
   "a deployer previews a database with a continuous backup": [notes, "ci-preview"],
   "the generated workflows serve each pushed commit": [notes, "github-pushes,gitlab-pushes"],
   "tasks that do not listen get no connections": [
