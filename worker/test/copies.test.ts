@@ -124,12 +124,21 @@ if [ $# = 3 ]; then [ ! -e "$2.$3" ] || cat "$2.$3"; else [ ! -e "$2.full" ] && 
 
     it("can expire only if its writers had stopped before its last generation, and nothing has changed since", async () => {
       await lineageOf(data, true);
-      assert.deepEqual(Object.keys((await step("measure", "data")) ?? {}), ["bytes"]);
+      assert.deepEqual(Object.keys((await step("measure", "data")) ?? {}), ["bytes", "isEmpty"]);
       const last = headOf(await lineageOf(data, true, true));
       assert.deepEqual((await step("measure", "data"))?.ancestor, last);
       now = statSync(join(data, "file")).ctimeMs - 1_000;
       await lineageOf(data, true, true);
-      assert.deepEqual([Object.keys((await step("measure", "data")) ?? {}), calls], [["bytes"], []]);
+      assert.deepEqual(
+        [Object.keys((await step("measure", "data")) ?? {}), calls],
+        [["bytes", "isEmpty"], []],
+      );
+    });
+
+    it("is reported as empty only without files", async () => {
+      assert.equal((await step("measure", "data"))?.isEmpty, false);
+      mkdirSync(join(dir, "empty"));
+      assert.equal((await step("measure", join(dir, "empty")))?.isEmpty, true);
     });
 
     it("is reported as gone only if its disk is there", async () => {
