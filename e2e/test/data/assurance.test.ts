@@ -108,6 +108,10 @@ describe("backups that succeed can be relied on", function () {
       ok("exec", "pair", "sh", "-c", `echo ${text} | busybox tee /data/file /own/file`);
     const read = () => ok("exec", "pair", "cat", "/data/file", "/own/file");
     await write("old");
+    for (const directory of [fileOf("pair", ""), path("own")])
+      await until("it is marked before its first backup", async () =>
+        sh(`python3 -c 'import os; print(os.listxattr("${directory}"))'`).includes("trusted.creel.lineage"),
+      );
     await ok("backup", "run", "pair");
     assert.match(await ok("backup", "ls", path("own")), /own +\S+ +node1 +pause +4B$/);
     await write("new");
