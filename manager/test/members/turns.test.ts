@@ -3,6 +3,7 @@ import { Availability, TaskState, UpdateConfig } from "@creel/shared/gen/cluster
 import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { removeNode } from "../../src/control/nodes.ts";
 import { serviceVerdicts } from "../../src/diagnostics/status/verdicts.ts";
 import { describeOperation } from "../../src/features/backups/describe.ts";
 import { moveOf } from "../../src/features/backups/requests.ts";
@@ -181,6 +182,19 @@ describe("member placement", () => {
     sim.nodes("n4");
     sim.run(10_000);
     assert.deepEqual(sim.homes, { ...homes, 4: "n4" });
+  });
+
+  it("a member whose node was removed by force starts empty on a new one", () => {
+    const sim = new MemberSim();
+    const { homes } = sim;
+    const { nodeId } = sim.member(3);
+    sim.nodes("n4");
+    sim.kill(nodeId);
+    sim.run(30_000);
+    assert.deepEqual(Object.keys(sim.homes), ["1", "2"]);
+    sim.apply(...removeNode({ id: nodeId, force: true }, { view: sim.view } as never).actions);
+    sim.run(30_000);
+    assert.deepEqual(sim.homes, { ...homes, 3: "n4" });
   });
 
   it("the highest slots are removed first, and each gets its data back", () => {
