@@ -164,6 +164,7 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
     ...endToEndTests(tier, part).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
       "docker",
+      "ip",
       "nats",
       "openssl",
       "rsync",
