@@ -1,6 +1,7 @@
 // docs/data/kept-copies.md: data that stops being live while its service goes on, and what prunes must leave.
 import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import { PREVIEWS } from "@creel/shared/kinds/previews";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -10,6 +11,7 @@ import { keptCopies } from "../../src/features/kept-copies/feature.ts";
 import { keptCopiesIn, laterVolumeProblems } from "../../src/features/kept-copies/report.ts";
 import { adoptVolume } from "../../src/features/volumes/requests.ts";
 import { DataCluster } from "../support/data-cluster.ts";
+import { aNode, putNode } from "../support/specs.ts";
 
 describe("a kept copy is recorded", () => {
   let cluster: DataCluster;
@@ -135,6 +137,45 @@ describe("a kept copy is recorded", () => {
       [listed(), retained("n1"), retained("n2")],
       [["n2 data left"], ["data"], ["data (kept)"]],
     );
+  });
+
+  describe("and follows a machine that is removed and joins again", () => {
+    function removeNode(): Node {
+      const node = cluster.view.requireNode("n1");
+      cluster.sim.kill("n1");
+      cluster.sim.apply({ kind: { $case: "removeNode", value: "n1" } });
+      return node;
+    }
+    async function join({ description }: Node, engineId = "disk-1"): Promise<void> {
+      await settle();
+      assert.deepEqual(listed(), []);
+      cluster.sim.apply(putNode({ ...aNode("n9"), description: { ...description!, engineId } }));
+      await settle();
+    }
+    beforeEach(() => {
+      const { status, description } = cluster.view.requireNode("n1");
+      cluster.sim.setNode("n1", status, { ...description!, engineId: "disk-1" });
+      cluster.settle();
+    });
+
+    it("if another volume was adopted meanwhile", async () => {
+      const node = removeNode();
+      cluster.settle();
+      adopt("n2");
+      await join(node);
+      assert.deepEqual([listed(), retained("n9")], [["n9 data left"], ["data (kept)"]]);
+    });
+
+    for (const [engineId, kept] of [
+      ["disk-1", ["n9 data dropped"]],
+      ["other", []],
+    ] as const)
+      it(`if it was kept before, and only by its engine's id: ${engineId}`, async () => {
+        mount(["data2"]);
+        await settle();
+        await join(removeNode(), engineId);
+        assert.deepEqual(listed(), kept);
+      });
   });
 
   describe("for a later volume that no record explains", () => {

@@ -20,7 +20,7 @@ import { type ChangeSet, hasChangesOf, isReady, type StoreView } from "../../sta
 import { instancesNamed } from "../backups/inventory.ts";
 import { checkLineage } from "../backups/lineage/check.ts";
 import { runVolumeStep } from "../backups/steps.ts";
-import { discoverKeptCopies, isStillKept } from "./discover.ts";
+import { awaitsMachine, discoverKeptCopies, isStillKept } from "./discover.ts";
 import { expiryOf, hasShrunkSince, isSurplus, whyNeeded } from "./rules.ts";
 import { measure, removeData } from "./steps.ts";
 
@@ -62,6 +62,7 @@ export class KeptCopyController implements Controller {
         await attempt(node.id, () => this.#survey(context, node));
     const expiries = view()
       .list(KEPT_COPIES)
+      .filter((copy) => !awaitsMachine(view(), copy))
       .flatMap((copy) => expiryOf(copy) ?? []);
     const times = [...this.#retryAt.values(), ...expiries.map((at) => Math.max(at, clock.now() + RETRY_MS))];
     return times.length > 0 ? minOf(times) : undefined;
@@ -119,13 +120,16 @@ export class KeptCopyController implements Controller {
 /** Takes a copy's next step. Its write causes another run. */
 async function maintain(context: ControllerContext, copy: WithMeta<KeptCopy>): Promise<void> {
   const view = context.view();
+  if (awaitsMachine(view, copy)) return;
+  const { id, meta, nodeId, name, standby } = copy;
+  const isVolume = !standby && !isFolder(name);
+  const engineId = copy.engineId || (isVolume && view.node(nodeId)?.description?.engineId) || undefined;
   const change = await changeOf(context, view, copy);
-  if (change === undefined) return;
-  const { id, meta } = copy;
+  if (change === undefined && engineId === copy.engineId) return;
   const next: ObjectWrite =
     change === "forget"
       ? KEPT_COPIES.remove(id, meta.version)
-      : KEPT_COPIES.put({ ...copy, ...change }, meta.version);
+      : KEPT_COPIES.put({ ...copy, ...change, engineId }, meta.version);
   await context.propose([write([next])]);
 }
 

@@ -36,6 +36,11 @@ export function isInUse(view: StoreView, { nodeId, name }: KeptCopy): boolean {
   );
 }
 
+/** Whether the copy's node was removed. Its record stays, since the machine may join again with the volume. */
+export function awaitsMachine(view: StoreView, { nodeId, engineId }: KeptCopy): boolean {
+  return Boolean(engineId) && !view.node(nodeId);
+}
+
 /** False once the copy is known to be gone, or a service uses it again. */
 export function isStillKept(view: StoreView, copy: KeptCopy): boolean {
   const { nodeId, name, standby } = copy;

@@ -2,9 +2,10 @@
 import type { Millis } from "@creel/shared";
 import { isEnabled, LATER_VOLUMES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { ABSENT, writeIfAny } from "@creel/shared/kind";
+import { ABSENT, type WithMeta, writeIfAny } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import type { Loop } from "../../orchestration/loops/loop.ts";
@@ -17,7 +18,7 @@ import {
   replacementOf,
   stateOf,
 } from "../../state/locations/mod.ts";
-import { hasChangesOf, type StoreView } from "../../state/store/mod.ts";
+import { hasChangesOf, hasLeft, isReady, type StoreView } from "../../state/store/mod.ts";
 import { allInstances } from "../backups/inventory.ts";
 import { isInUse } from "./discover.ts";
 
@@ -35,9 +36,30 @@ export const keptCopyRecords: Loop = (view, changed, { now }) => {
     actions: writeIfAny([
       ...found.map((copy) => KEPT_COPIES.put(copy, ABSENT)),
       ...live.map(({ id, meta }) => KEPT_COPIES.remove(id, meta.version)),
+      ...records.list().flatMap((copy) => onRejoinedMachine(view, copy)),
     ]),
   };
 };
+
+/**
+ * Moves the record of a volume to the node that its machine has become by joining again. The volume is measured anew before it
+ * can expire, because it may have been used meanwhile, and machines from one disk image have the same engine id.
+ */
+function onRejoinedMachine(view: StoreView, copy: WithMeta<KeptCopy>): ObjectWrite[] {
+  const { nodeId, engineId, name, reason, time, originals } = copy;
+  const before = view.node(nodeId);
+  if (!engineId || (before && !hasLeft(before))) return [];
+  const node = view
+    .nodes()
+    .find(
+      (each) =>
+        isReady(each) && each.description?.engineId === engineId && createdOn(each, name) !== undefined,
+    );
+  if (!node) return [];
+  const moved = { ...keptPlace(node.id, name, { reason, time, engineId }), originals };
+  const isKnown = view.of(KEPT_COPIES).get(moved.id) !== undefined;
+  return [KEPT_COPIES.remove(copy.id, copy.meta.version), ...(isKnown ? [] : [KEPT_COPIES.put(moved)])];
+}
 
 /** The volumes that their services have dropped, and those that are later than a live one. */
 export function formerVolumes(view: StoreView, now: Millis): KeptCopy[] {
@@ -68,9 +90,14 @@ export function keepVolumesOf(view: StoreView, service: Service, time: Millis): 
 
 /** Keeps the instances of a volume that another one replaces. */
 export function keepReplaced(view: StoreView, name: string, copies: VolumeCopy[], time: Millis): Action[] {
-  const left = copies.filter((copy) => isOnDisk(view, name, copy) && !isOnlyDisposable(view, copy));
+  const mayReturn = ({ nodeId, engineId }: VolumeCopy): boolean => engineId !== "" && !view.node(nodeId);
+  const left = copies.filter(
+    (copy) => (isOnDisk(view, name, copy) || mayReturn(copy)) && !isOnlyDisposable(view, copy),
+  );
   return writeIfAny(
-    left.map(({ nodeId }) => KEPT_COPIES.put(keptPlace(nodeId, name, { reason: "left", time }))),
+    left.map(({ nodeId, engineId }) =>
+      KEPT_COPIES.put(keptPlace(nodeId, name, { reason: "left", time, engineId: engineId || undefined })),
+    ),
   );
 }
 

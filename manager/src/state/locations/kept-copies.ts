@@ -18,7 +18,7 @@ export function keptCopyId(nodeId: string, name: string): string {
 export function keptPlace(
   nodeId: string,
   name: string,
-  { original = name, ...rest }: Pick<KeptCopy, "reason" | "time"> & { original?: string },
+  { original = name, ...rest }: Pick<KeptCopy, "reason" | "time" | "engineId"> & { original?: string },
 ): KeptCopy {
   const id = keptCopyId(nodeId, name);
   return KeptCopy.fromPartial({ id, nodeId, name, originals: [original], bytes: -1, ...rest });
