@@ -154,7 +154,7 @@ export function eventsFor(app: Application, nodes: number, onServers = false): E
       name: "prune-left-volume",
       run: pruneLeftVolume,
       disruption: { reason: "the operator stops the database" },
-      weight: 0,
+      weight: 0.5,
       applies: !app.databases.some(({ servesSite }) => servesSite),
     },
     { name: "move-volume", run: moveVolume, disruption: STOPPED, applies: several },

@@ -172,7 +172,8 @@ describe("the verdict on a service", () => {
       const web = new Web();
       web.deploy("web:1", 2, { update: { failureAction } });
       web.run(5_000);
-      web.deploy("broken", 2, { update: { failureAction } });
+      // the delay keeps the second replica up, without which the update would roll back in any case
+      web.deploy("broken", 2, { update: { failureAction, parallelism: 1, delay: 10_000 } });
       const states = new Set<string>();
       web.onApply = () => states.add(web.judged({ failsWithRollback: "begun" }));
       web.run(30_000);

@@ -62,12 +62,12 @@ describe("new connections to a service without a ready task", () => {
     assert.deepEqual(sim.seen, ["served", "refused", "served", "refused"]);
   });
 
-  it("are refused once the new task has failed", () => {
+  it("are refused once the new task has failed, until the rollback", () => {
     const sim = new Served();
     sim.broken.set("web:2", TaskState.TASK_STATE_RUNNING);
     sim.deploy("web:2");
     sim.run(20_000);
-    assert.deepEqual(sim.seen, ["served", "held", "refused"]);
+    assert.deepEqual(sim.seen, ["served", "held", "refused", "held", "served"]);
   });
 
   it("are refused when the new task takes too long", () => {

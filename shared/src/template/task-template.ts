@@ -1,5 +1,5 @@
 import { invalid } from "../errors/error.ts";
-import { NodeDescription, Task } from "../gen/creel/cluster/v1/objects.ts";
+import type { NodeDescription, Task } from "../gen/creel/cluster/v1/objects.ts";
 import { TemplateError, type TemplateOptions, template, templateUses } from "./mod.ts";
 
 /** The label of a task's container that holds the task's id. */
@@ -19,6 +19,9 @@ export interface TemplateContext {
   nodeId: string;
   node: NodeDescription;
 }
+
+/** Enough to tell which fields exist. `Task.create` would load gRPC into the client. */
+const BLANK_CONTEXT = { task: { serviceLabels: {} }, nodeId: "", node: {} } as TemplateContext;
 
 /** Where a template is. */
 export type TemplatePlace = "env" | "hostname" | "mount" | "secret" | "config";
@@ -74,7 +77,7 @@ export function checkTaskTemplate(text: string, place: TemplatePlace): void {
   if (unknown) throw new TemplateError(`function "${unknown}" not defined`, "a function is not defined");
   if (place === "mount" && fields.some(isNodeLabel))
     throw new TemplateError("a mount cannot use node labels, since a changed label would select other data");
-  const data = templateData({ task: Task.create(), nodeId: "", node: NodeDescription.create() }, false);
+  const data = templateData(BLANK_CONTEXT, false);
   for (const path of fields) checkField(data, path);
 }
 
