@@ -10,6 +10,7 @@ export const RISK_KINDS = [
   "no-failover",
   "standby-pause",
   "data-shrunk",
+  "unknown-data",
   "kept-copies",
   "near-memory-limit",
   "no-backups",

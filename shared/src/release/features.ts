@@ -40,6 +40,9 @@ export const EXPOSED_PORTS: Feature = { what: "waiting for exposed ports", level
 /** Kept copies with the reason `later`. An older leader would delete the volume of one that was found empty. */
 export const LATER_VOLUMES: Feature = { what: "keeping later volumes", level: 7 };
 
+/** Records of data that is unrelated to its latest backup. An older leader would remove them. */
+export const UNKNOWN_ORIGINS: Feature = { what: "reporting data of unknown origin", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

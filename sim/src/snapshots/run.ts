@@ -80,8 +80,14 @@ export class SnapshotWorkload {
     return writer?.engine.volumes.has(VOLUME) ? this.steps.volume(writer, VOLUME).writes : [];
   }
 
+  /** The node with older data. Data of unknown origin is only a risk. */
+  get #rewoundNodeId(): string | undefined {
+    const rewinds = this.#world.view()?.list(REWINDS) ?? [];
+    return rewinds.find(({ id, nodeId }) => id.startsWith(`${nodeId} `))?.nodeId;
+  }
+
   get hasRewind(): boolean {
-    return (this.#world.view()?.of(REWINDS).size ?? 0) > 0;
+    return this.#rewoundNodeId !== undefined;
   }
 
   #write(): void {
@@ -179,7 +185,7 @@ export class SnapshotWorkload {
 
   /** Runs one of the two commands that the reported problem suggests. */
   async settle(keepsOlder: boolean): Promise<boolean> {
-    const nodeId = this.#world.view()?.list(REWINDS)[0]?.nodeId ?? "";
+    const nodeId = this.#rewoundNodeId ?? "";
     const known = this.#writes;
     const isDone = keepsOlder
       ? await this.command("volume adopt", ({ features }) => features.volumes.adopt(VOLUME, nodeId))

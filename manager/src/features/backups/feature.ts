@@ -3,6 +3,7 @@ import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
 import { RewindController } from "./lineage/controller.ts";
 import { rewindProblems } from "./lineage/rewinds.ts";
+import { unknownOriginRisks } from "./lineage/unknown-origin.ts";
 import { dataWithoutBackups, detectBackupProblems, servicesOnHold } from "./status.ts";
 import { volumeCauses } from "./why.ts";
 import { BACKUP_WRITES } from "./writes.ts";
@@ -20,7 +21,7 @@ export const backups = {
   nodeCauses: (view, node) =>
     volumeCauses(view, (instance) => (instance ? instance.nodeId === node.id : node.manager !== undefined)),
   problems: ({ view, now }) => [...rewindProblems(view), ...detectBackupProblems(view, now)],
-  risks: dataWithoutBackups,
+  risks: (view) => [...unknownOriginRisks(view), ...dataWithoutBackups(view)],
   servicesOnHold,
   serve: (manager) => new VolumeAdmin(manager),
 } satisfies ManagerFeature;

@@ -10,6 +10,7 @@ import { type StoreView, stackOf } from "../../state/store/mod.ts";
 import { backedUpInstances } from "../backups/inventory.ts";
 import { recentListing } from "../backups/lineage/evidence.ts";
 import { rewoundInstances } from "../backups/lineage/rewinds.ts";
+import { instancesOfUnknownOrigin } from "../backups/lineage/unknown-origin.ts";
 import { detectDuplicateCluster, writerOf } from "../backups/recovery.ts";
 import { stateDigest } from "../backups/schedule.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../backups/settings.ts";
@@ -81,7 +82,7 @@ export function pruneRequest(view: StoreView, unchecked: string[] = []): Prune {
     )
     .concat(
       unchecked,
-      rewoundInstances(view).map(({ instance }) => instance.series),
+      [...rewoundInstances(view), ...instancesOfUnknownOrigin(view)].map(({ instance }) => instance.series),
     );
   return { clusterId: view.cluster().id, keep: keepAll ? undefined : keep, writer: writerOf(view), spared };
 }

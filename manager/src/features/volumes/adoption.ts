@@ -7,11 +7,12 @@ import { asksForChoice, keptCopiesOf } from "../../state/locations/mod.ts";
 import { servicesWriting } from "../../state/locations/places.ts";
 import { isReady } from "../../state/store/mod.ts";
 import { rewindId } from "../backups/lineage/rewinds.ts";
+import { instancesOfUnknownOrigin } from "../backups/lineage/unknown-origin.ts";
 import { runVolumeStep } from "../backups/steps.ts";
 
 const TIMEOUT_MS = 60_000;
 
-/** Accepts a volume or host directory as it is on a node: in the managers' records and the node's. That settles a rewind, shrink or later volume. */
+/** Accepts a volume or host directory as it is on a node: in the managers' records and the node's. That settles a rewind, unknown origin, shrink or later volume. */
 export async function adopt(
   { replica, peers, control }: ManagerContext,
   name: string,
@@ -29,6 +30,9 @@ export async function adopt(
   const kept = keptCopiesOf(latest, name).filter(asksForChoice);
   const writes = [
     ...(rewind ? [REWINDS.remove(rewind.id)] : []),
+    ...instancesOfUnknownOrigin(latest)
+      .filter(({ instance }) => instance.name === name && instance.nodeId === nodeId)
+      .map((each) => REWINDS.remove(each.rewind.id)),
     ...kept.map((copy) => KEPT_COPIES.put({ ...copy, isAccepted: true })),
   ];
   if (writes.length > 0) await control(write(writes));

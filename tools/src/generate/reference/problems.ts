@@ -181,6 +181,8 @@ const RISKS: Record<RiskKind, string> = {
     "the last refresh of a [standby copy](../data/failover.md#the-cost-of-a-refresh) paused its service for over a second",
   "data-shrunk":
     "data has [become nearly empty](../data/kept-copies.md#if-a-volume-was-emptied), and its earlier standby copy is kept",
+  "unknown-data":
+    "data has [lost its mark](../data/snapshots.md#how-creel-notices), so it may be older than its backups, which are all kept",
   "kept-copies": "nodes keep [former copies](../data/kept-copies.md) of data",
   "near-memory-limit": "a task stays near its [memory limit](../cluster/resources.md#out-of-memory-oom)",
   "shared-hostname": "several nodes have the same host name",

@@ -1,5 +1,5 @@
 // Compares data with its copies before any of them is overwritten or deleted. shared/src/data/lineage.ts has the table.
-import { retryOutOfSequence } from "@creel/shared";
+import { append, retryOutOfSequence } from "@creel/shared";
 import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import { write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
@@ -12,6 +12,7 @@ import { runVolumeStep } from "../steps.ts";
 import type { VolumeInstance } from "../volume-instance.ts";
 import { evidenceOf } from "./evidence.ts";
 import { rewindWrites } from "./rewinds.ts";
+import { unknownOriginWrites } from "./unknown-origin.ts";
 
 const TIMEOUT_MS = 60_000;
 
@@ -27,7 +28,7 @@ export interface CheckOptions {
 
 /**
  * Reads the lineage of one node's instances, by name. Keeps each standby copy that they do not descend from, and records
- * rewinds. Data that services only read has no lineage.
+ * rewinds and unknown origins. Data that services only read has no lineage.
  */
 export async function checkLineage(
   context: ControllerContext,
@@ -67,6 +68,7 @@ export async function checkLineage(
         return [STANDBY_COPIES.remove(stored.id, stored.meta?.version), keptStandby(stored, reason)];
       });
       const writes = [...kept, ...(lineage ? rewindWrites(view(), instance, lineage, newer) : [])];
+      if (lineage) append(writes, unknownOriginWrites(view(), instance, lineage));
       if (writes.length > 0) await context.propose([write(writes)]);
     });
   }

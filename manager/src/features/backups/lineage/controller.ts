@@ -13,6 +13,7 @@ import type { VolumeInstance } from "../volume-instance.ts";
 import { checkLineage } from "./check.ts";
 import { recentListing } from "./evidence.ts";
 import { rewindId, rewoundInstances } from "./rewinds.ts";
+import { instancesOfUnknownOrigin } from "./unknown-origin.ts";
 
 const RETRY_MS = 60_000;
 const MAX_REMEMBERED = 10_000;
@@ -37,7 +38,9 @@ export class RewindController implements Controller {
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const { view, clock, logger, propose } = context;
-    const open = new Set(rewoundInstances(view()).map(({ rewind }) => rewind.id));
+    const open = new Set(
+      [...rewoundInstances(view()), ...instancesOfUnknownOrigin(view())].map(({ rewind }) => rewind.id),
+    );
     const settled = view()
       .list(REWINDS)
       .filter(({ id }) => !open.has(id));
