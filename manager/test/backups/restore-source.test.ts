@@ -8,6 +8,7 @@ import type { Catalog, ReceiverReport } from "../../src/features/backups/plan/ca
 import { isNewerThanRecoveredState } from "../../src/features/backups/plan/newer-data.ts";
 import { planVolume, requireNewest } from "../../src/features/backups/plan/planner.ts";
 import { type RestoreRequest, restoreOf } from "../../src/features/backups/restore.ts";
+import { keptCopyRisks } from "../../src/features/kept-copies/report.ts";
 import { DataCluster, type Fields } from "../support/data-cluster.ts";
 
 const FILES = "/srv/files";
@@ -381,9 +382,26 @@ describe("a restore", () => {
       assert.equal(restored({ Snapshot: "standby" }), "data<shrunk");
       assert.equal(restored({ Snapshot: "standby", promotes: true }), "data<g5");
       assert.equal(restored(), "data<b2000");
-      cluster.operation();
+      cluster.operation({ snapshot: { method: "standby", time: 5_500 } });
       assert.equal(restored({ Snapshot: "standby" }), "data<g5");
     });
+
+    for (const [title, snapshot, isEnded] of [
+      ["the kept copy", { method: "standby", time: 5_500 }, true],
+      ["a later standby copy", { method: "standby", time: 6_000 }, false],
+      ["a large backup", { time: 6_000, bytes: 5e6 }, true],
+      ["an empty backup", { time: 6_000, moment: "m" }, false],
+      ["an earlier empty backup", { time: 1_000, moment: "m" }, false],
+      ["an earlier dump", { method: "dump", time: 1_000, bytes: 100 }, true],
+    ] as const)
+      it(`is ${isEnded ? "no" : "still a"} risk after a shrink and a restore of ${title}`, () => {
+        cluster.keep("shrunk", { reason: "shrunk", shrink: { name: "data", bytes: 9e6 } });
+        cluster.operation({ volumes: [{ name: "data", toCreatedAt: 1, snapshot }] });
+        assert.equal(
+          keptCopyRisks(cluster.view).some(({ Kind }) => Kind === "data-shrunk"),
+          !isEnded,
+        );
+      });
 
     it("does not give one node's directory the copy of another's", () => {
       onTwoNodes();

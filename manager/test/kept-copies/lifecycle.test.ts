@@ -374,7 +374,7 @@ describe("kept copies", () => {
     const originals = ["data", "logs"];
     cluster.keep("any", { originals });
     for (const name of originals) cluster.keep(name, { originals, shrink: { name } });
-    cluster.operation();
+    cluster.operation({ snapshot: { method: "standby", time: 5_500 } });
     await after(0);
     assert.deepEqual(
       copies()

@@ -3,7 +3,7 @@ import { conflict } from "@creel/shared";
 import { humanSize } from "@creel/shared/amounts";
 import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
-import { SHRINK } from "@creel/shared/shrink";
+import { hasSize, SHRINK } from "@creel/shared/shrink";
 import { operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { formatToMinute } from "./times.ts";
@@ -12,11 +12,6 @@ import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 const shortId = ({ id }: RepositorySnapshot): string => id.slice(0, 8);
 const sizeText = ({ bytes, time }: RepositorySnapshot): string =>
   `${humanSize(bytes)} on ${formatToMinute(time)}`;
-
-/** Whether the size of a snapshot is known. One without a moment may lack it. */
-export function hasSize({ bytes, moment }: { bytes: number; moment: string }): boolean {
-  return bytes > 0 || moment !== "";
-}
 
 /** The last large backup, if this snapshot or standby copy has the data from after it had shrunk. */
 function largerBackup(view: StoreView, snapshot: RepositorySnapshot): RepositorySnapshot | undefined {

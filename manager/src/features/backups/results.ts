@@ -1,9 +1,9 @@
 import type { BackupMethod, BackupResult } from "@creel/shared/api/backups";
 import { timeText } from "@creel/shared/cron";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { hasSize } from "@creel/shared/shrink";
 import type { StoreView } from "../../state/store/mod.ts";
 import { streamStatusOf } from "./continuous/status.ts";
-import { hasSize } from "./nearly-empty.ts";
 
 /** The latest backup and verification results of a series, for the API. */
 export function resultOf(view: StoreView, series: string): BackupResult {

@@ -11,14 +11,13 @@ import {
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { headOf } from "@creel/shared/lineage";
 import { allows, placeOn, placeText } from "@creel/shared/places";
-import { hasShrunk, SHRINK } from "@creel/shared/shrink";
+import { hasShrunk, hasSize, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { WalStreamClient } from "../backups/continuous/nodes.ts";
 import { chainFor, hasLeftChain } from "../backups/continuous/streams.ts";
 import { homeOn } from "../backups/directories.ts";
 import { instancesNamed } from "../backups/inventory.ts";
 import { dumpOf, isWholeDump } from "../backups/labels.ts";
-import { hasSize } from "../backups/nearly-empty.ts";
 import { requireWritableRepository, writerOf } from "../backups/recovery.ts";
 import { changeConfig, PRUNE_RECORD, requireConfig, STATE_SERIES } from "../backups/settings.ts";
 import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";

@@ -2,9 +2,11 @@ import { createHash } from "node:crypto";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { KeptCopy, type StandbyCopy, type StandbyShrink } from "@creel/shared/gen/cluster/v1/standby.ts";
+import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { policyOf } from "@creel/shared/policy";
+import { hasSize, SHRINK } from "@creel/shared/shrink";
 import { isPreview } from "../feature-state/mod.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { serviceNameOf } from "./names.ts";
@@ -63,13 +65,18 @@ export function asksForChoice({ standby, reason, isAccepted }: KeptCopy): boolea
   return (standby !== undefined || reason === "later") && !isAccepted;
 }
 
-/** Whether the operator has adopted or restored the original since the copy was kept. */
+/** Whether the operator has adopted or restored the original since the copy was kept. A restore of shrunk data does not count. */
 export function isAccepted(
   view: StoreView,
-  { isAccepted, shrink, originals, meta }: WithMeta<KeptCopy>,
+  { isAccepted, shrink, originals, time, meta }: WithMeta<KeptCopy>,
 ): boolean {
-  return (
-    isAccepted ||
-    (shrink ? [shrink.name] : originals).some((name) => wasRestoredSince(view, name, meta.createdAt))
-  );
+  if (isAccepted) return true;
+  if (!shrink) return originals.some((name) => wasRestoredSince(view, name, meta.createdAt));
+  const hasData = (source?: RepositorySnapshot): boolean => {
+    if (!source) return false;
+    if (source.bytes > 0 && source.bytes >= SHRINK.regrown * shrink.bytes) return true;
+    // a dump is smaller than the files that it was made from
+    return (source.method === "dump" || !hasSize(source)) && source.time <= time;
+  };
+  return wasRestoredSince(view, shrink.name, meta.createdAt, hasData);
 }

@@ -1,6 +1,6 @@
 // Queries on volume operations, and their effect on tasks.
 import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { type Operation, Phase, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
@@ -32,15 +32,22 @@ export function replacementOf(view: StoreView, name: string): Operation | undefi
     .find((operation) => isActive(operation) && replacesData(operation) && involvesVolume(operation, name));
 }
 
-/** Whether a restore that began after this time has installed the volume. */
-export function wasRestoredSince(view: StoreView, name: string, time: number): boolean {
+/** Whether a restore that began after this time has installed the volume, from a source that `counts`. An undo has none. */
+export function wasRestoredSince(
+  view: StoreView,
+  name: string,
+  time: number,
+  counts: (source?: RepositorySnapshot) => boolean = () => true,
+): boolean {
   return view
     .list(OPERATIONS)
     .some(
-      ({ kind, meta, volumes }) =>
+      ({ kind, meta, volumes, snapshot }) =>
         kind === "restore" &&
         meta.createdAt >= time &&
-        volumes.some((each) => each.name === name && each.toCreatedAt !== 0),
+        volumes.some(
+          (each) => each.name === name && each.toCreatedAt !== 0 && counts(each.snapshot ?? snapshot),
+        ),
     );
 }
 
