@@ -3,6 +3,8 @@ import { PathKind, StackRecord } from "@creel/shared/gen/cluster/v1/stack_record
 import { write } from "@creel/shared/kind";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { STACK_LABEL } from "@creel/shared/stack";
+import { DirectoryPlacement } from "../../src/orchestration/scheduler/directories.ts";
+import { DataCluster } from "../support/data-cluster.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -33,4 +35,18 @@ describe("a stack's data directory", () => {
       sim.run(600_000);
       assert.equal(sim.perNode("db").n2, undefined);
     });
+
+  it("advises a drain only while its node is in the cluster", () => {
+    const cluster = new DataCluster(["/srv/db"], { [STACK_LABEL]: "shop" });
+    const paths = [{ path: "./db", nodePath: "/srv/db", kind: PathKind.PATH_KIND_DATA, nodeIds: ["n1"] }];
+    cluster.write(STACK_RECORDS.put(StackRecord.fromPartial({ id: "shop", paths })));
+    const advice = () =>
+      new DirectoryPlacement(cluster.view).recordedByStack(cluster.view.serviceByName("db") ?? assert.fail())
+        ?.text ?? "";
+    cluster.sim.kill("n1");
+    assert.match(advice(), /drain that node/);
+    cluster.removeNode("n1");
+    assert.match(advice(), /was removed: .*creel backup restore \/srv\/db, .*--reset-path \.\/db$/);
+    assert.doesNotMatch(advice(), /drain/);
+  });
 });

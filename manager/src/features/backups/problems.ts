@@ -3,6 +3,7 @@ import type { Millis } from "@creel/shared";
 import type { BackupPlace } from "@creel/shared/api/backups";
 import type { Failure } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { wasRestoredSince } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { backedUpInstances } from "./inventory.ts";
 import { shrinkWarning } from "./nearly-empty.ts";
@@ -22,6 +23,19 @@ export interface BackupProblem {
 const subjectOf = (instance: VolumeInstance | undefined): string =>
   instance ? formatVolumeName(instance.name) : "the cluster's state";
 
+/** A restore outdates the reason of a failure, whose advice may be to restore. The backup is still missing. */
+function currentFailure(
+  view: StoreView,
+  instance: VolumeInstance | undefined,
+  failure: Failure | undefined,
+): Failure | undefined {
+  if (!instance || !failure || !wasRestoredSince(view, instance.name, failure.at)) return failure;
+  return {
+    ...failure,
+    message: `that was before its restore; to try again now, run creel backup run ${instance.name}`,
+  };
+}
+
 /** The scheduled backups, verifications and prunes whose last attempt failed. */
 export function backupFailures(view: StoreView): BackupProblem[] {
   const records = view.of(BACKUP_RECORDS);
@@ -33,7 +47,11 @@ export function backupFailures(view: StoreView): BackupProblem[] {
       const record = records.get(instance?.series ?? STATE_SERIES);
       const subject = subjectOf(instance);
       return [
-        ...problem(instance, record?.failure, `the last backup of ${subject} failed`),
+        ...problem(
+          instance,
+          currentFailure(view, instance, record?.failure),
+          `the last backup of ${subject} failed`,
+        ),
         ...problem(instance, record?.verifyFailure, `the backup of ${subject} failed its restore test`),
       ];
     }),

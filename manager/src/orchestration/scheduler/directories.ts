@@ -97,9 +97,13 @@ export class DirectoryPlacement {
   #describe({ path, nodePath }: StackPath, ids: string[]): string {
     const nodes = ids.flatMap((id) => this.#view.node(id) ?? []);
     const where = nodes.map(hostnameOf).join(", ") || "a node that was removed";
+    const steps =
+      nodes.length > 0
+        ? "drain that node, copy the data to another one,"
+        : `restore its backup with creel backup restore ${nodePath}, or put the data on another node`;
     const remedy = nodes.some(acceptsTasks)
       ? ""
-      : `: to run elsewhere, drain that node, copy the data to another one, and run creel up --reset-path ${path}`;
+      : `: to run elsewhere, ${steps} and run creel up --reset-path ${path}`;
     return `its data is in ${nodePath} on ${where}${remedy}`;
   }
 }
