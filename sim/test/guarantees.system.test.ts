@@ -138,6 +138,18 @@ describe("nothing is reported as healthy from state that may be out of date:", f
     assert.doesNotMatch((await run(cluster, "alice: creel status")).output, /All is well/);
   });
 
+  it("alert ls, about a receiver that was never contacted", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    const list = async () => (await run(cluster, "alice: creel alert ls")).output;
+    await succeed(cluster, "alice: creel alert add --name=ops http://ops.example/");
+    await succeed(cluster, "alice: creel alert add --name=beat --heartbeat http://beat.example/");
+    await cluster.world.advance(5_000);
+    assert.match(await list(), /^beat .* ok\nops .* not contacted yet$/m);
+    await succeed(cluster, "alice: creel alert test ops");
+    assert.match(await list(), /^ops .* ok$/m);
+  });
+
   it("alert ls, about a receiver whose only delivery has failed", async () => {
     using cluster = new Cluster(1, ONE_NODE);
     await cluster.world.setUp();

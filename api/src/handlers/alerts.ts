@@ -66,7 +66,15 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
     let id = Name || base;
     for (let n = 2; !Name && receivers.get(id); n++) id = `${base}-${n}`;
     const delivered = lastMessageNumber(view);
-    const receiver = { id, meta: undefined, url: url?.href ?? "", format, delivered, error: "" };
+    const receiver = {
+      id,
+      meta: undefined,
+      url: url?.href ?? "",
+      format,
+      delivered,
+      error: "",
+      isUntried: true,
+    };
     await cluster.control(write([ALERT_RECEIVERS.put(receiver, ABSENT)])).catch((error: unknown) => {
       if (!isCreelError(error, "out_of_sequence")) throw error;
       throw new CreelError("name_in_use", { message: `receiver ${id} exists already` });
@@ -86,10 +94,12 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
     const results = await (await cluster.requireManager()).features.alerts.test(receivers);
     for (const [i, receiver] of receivers.entries()) {
       const error = results[i]?.Error ?? "";
-      if (error === receiver.error) continue;
+      if (error === receiver.error && !receiver.isUntried) continue;
       // The result still goes to the client if a delivery has changed the receiver meanwhile, or the leader refuses.
       await cluster
-        .control(write([ALERT_RECEIVERS.put({ ...receiver, error }, receiver.meta?.version)]))
+        .control(
+          write([ALERT_RECEIVERS.put({ ...receiver, error, isUntried: undefined }, receiver.meta?.version)]),
+        )
         .catch(() => {});
     }
     return results;
@@ -121,7 +131,10 @@ function findReceiver(view: ClusterView, name: string): StoredReceiver {
   return receiver;
 }
 
-function toReceiver(view: ClusterView, { id, url, format, delivered, error }: StoredReceiver): AlertReceiver {
+function toReceiver(
+  view: ClusterView,
+  { id, url, format, delivered, error, isUntried }: StoredReceiver,
+): AlertReceiver {
   const { protocol, host } = new URL(url);
   const queued = format === "heartbeat" ? [] : view.of(ALERT_MESSAGES).list();
   return {
@@ -130,5 +143,6 @@ function toReceiver(view: ClusterView, { id, url, format, delivered, error }: St
     Origin: `${protocol}//${host}`,
     Waiting: queued.filter(({ number }) => number > delivered).length,
     ...(error !== "" && { Error: error }),
+    ...(isUntried && { Untried: true }),
   };
 }

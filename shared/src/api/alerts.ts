@@ -25,6 +25,8 @@ export interface AlertReceiver {
   Waiting: number;
   /** Why the last request failed; absent if it did not. */
   Error?: string;
+  /** True until the first request or test, so it is unknown whether the receiver works. */
+  Untried?: boolean;
 }
 
 /** Suppresses new alerts for a subject until a given time. */

@@ -70,9 +70,14 @@ function listText({ Receivers, Silences, Firing }: AlertList): string {
       rows.map((row) => row.map(printable)),
       { width: terminalWidth() },
     );
-  const receivers = Receivers.map(({ Name, Format, Origin, Waiting, Error: error }) => {
+  const receivers = Receivers.map(({ Name, Format, Origin, Waiting, Untried, Error: error }) => {
     const waiting = Waiting > 0 ? `${plural(Waiting, "message")} waiting` : "";
-    return [Name, Format, Origin, [waiting, error].filter(Boolean).join(": ") || "ok"];
+    return [
+      Name,
+      Format,
+      Origin,
+      [waiting, error].filter(Boolean).join(": ") || (Untried ? "not contacted yet" : "ok"),
+    ];
   });
   const alerts = Firing.map(({ Summary, Severity, Since }) => [Summary, Severity, ago(Since)]);
   return [

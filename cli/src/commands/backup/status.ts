@@ -48,7 +48,7 @@ export function status(command: Command, bind: Bind): void {
   examples(command, "creel backup status");
   command.addHelpText(
     "after",
-    "\nExits with code 1 if backups are not set up, a backup failed or is overdue, or data is unprotected without being excluded.",
+    "\nExits with code 1 if backups are not set up, a backup failed or is overdue, a node does not respond, or data is unprotected without being excluded.",
   );
 }
 

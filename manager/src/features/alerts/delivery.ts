@@ -60,8 +60,14 @@ export function delivery(callWebhook: CallWebhook): (context: ControllerContext)
         [delivered, failures, pause] = [next.number, 0, SEND_INTERVAL_MS];
       }
       // If this fails, `delivered` still keeps this leader from sending the message twice.
-      if (error !== receiver.error || delivered !== receiver.delivered) {
-        const changed = { ...receiver, delivered, error, refused: refused || undefined };
+      if (error !== receiver.error || delivered !== receiver.delivered || receiver.isUntried) {
+        const changed = {
+          ...receiver,
+          delivered,
+          error,
+          refused: refused || undefined,
+          isUntried: undefined,
+        };
         await context
           .propose([write([ALERT_RECEIVERS.put(changed, receiver.meta.version)])])
           .catch((cause) => logger.debug({ error: messageOf(cause) }, "cannot record a delivery"));

@@ -110,7 +110,11 @@ export class VolumeAdmin {
     const view = await this.#view();
     if (!survey) return backupStatus(view, clock.now());
     const { anonymous, silent } = await surveyNodes(peers, view);
-    return { ...backupStatus(view, clock.now(), anonymous), SilentNodes: silent };
+    const status = backupStatus(view, clock.now(), anonymous);
+    const unknown = silent.map(
+      (node) => `${node} did not respond, so it may have data in anonymous volumes that is not listed`,
+    );
+    return { ...status, Problems: [...status.Problems, ...unknown], SilentNodes: silent };
   }
 
   /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
