@@ -323,6 +323,9 @@ fn a_port_with_closed_connections_can_be_published_but_only_once() {
         Kind::PortInUse,
         "a program listens"
     );
+    // A child that another test has just forked shares the socket, and would keep it listening.
+    let shared = socket2::SockRef::from(&listener);
+    shared.shutdown(std::net::Shutdown::Read).unwrap();
     drop(listener);
     // The side that closes first keeps the port in TIME_WAIT.
     drop(here);
