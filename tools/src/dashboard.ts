@@ -1,5 +1,7 @@
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Browser, chromium } from "playwright-core";
@@ -17,15 +19,24 @@ export function startBrowser(sites?: BrowserSites): Promise<Browser> {
   const mapped = sites ? `MAP ${sites.pattern} ${sites.address}, ` : "";
   return chromium.launch({
     executablePath: "/usr/bin/chromium",
+    env: { ...process.env, LD_PRELOAD: compileWithoutNetlink() },
     args: [
       `--host-resolver-rules=${mapped}MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`,
-      // Chromium aborts HTTP/2 requests whenever another lab adds an address to this machine.
-      ...(sites ? [`--ignore-certificate-errors-spki-list=${sites.trustedKeys}`, "--disable-http2"] : []),
+      ...(sites ? [`--ignore-certificate-errors-spki-list=${sites.trustedKeys}`] : []),
       "--no-proxy-server",
       "--disable-gpu",
     ],
     timeout: 120_000,
   });
+}
+
+/** Returns the path of the library, which is deleted when this process exits. */
+function compileWithoutNetlink(): string {
+  const dir = mkdtempSync(join(tmpdir(), "creel-browser-"));
+  process.once("exit", () => rmSync(dir, { recursive: true, force: true }));
+  const library = join(dir, "without-netlink.so");
+  execFileSync("cc", ["-shared", "-fPIC", "-o", library, join(import.meta.dirname, "without-netlink.c")]);
+  return library;
 }
 
 /** A running `creel dashboard`. */
