@@ -256,6 +256,18 @@ describe("in a stack of creel up", () => {
     assert.deepEqual(nodeOf(sim), ["n3"]);
   });
 
+  it("a global service runs only on the nodes that have its external volume", () => {
+    const sim = withStack(["data"]);
+    sim.setVolumes("n2", ["data"]);
+    sim.service("db", { ...mounting("db", 1, ["data"]), mode: { $case: "global", value: {} } });
+    sim.run(10_000);
+    assert.equal(errors(sim).length, 2);
+    assert.match(errors(sim)[0]!, /its node has no external volume data: .*creel volume create data/);
+    for (const id of ["n1", "n3"]) sim.setVolumes(id, ["data"]);
+    sim.run(10_000);
+    assert.deepEqual([errors(sim), nodeOf(sim).sort()], [[], ["n1", "n2", "n3"]]);
+  });
+
   it("an external volume starts empty once it is adopted", () => {
     const sim = withStack(["data"]);
     sim.service("db", mounting("db", 1, ["data"]));

@@ -4,6 +4,7 @@ import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.t
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { expandedUsesOf } from "@creel/shared/owners";
 import {
+  createdOn,
   failsOver,
   forgottenMoveAdvice,
   hasUnreportedVolumes,
@@ -30,15 +31,32 @@ export function toDataNodes(view: StoreView, name: string, copies: VolumeCopy[])
 
 /** For a volume that no node reports: the nodes that may have it all the same. Undefined if the task may create it. */
 export function nodesOfUnreported(view: StoreView, name: string, service: Service): DataNodes | undefined {
-  const record = view.of(STACK_RECORDS).get(stackOf(service) ?? "");
-  if (!record?.externalVolumes.includes(name)) return undefined;
-  // a rollback does not change the record
-  if (expandedUsesOf(view, service.spec).some((use) => use.name === name && use.declared)) return undefined;
+  if (!isExternal(view, name, service)) return undefined;
   const crowded = view.nodes().filter(hasUnreportedVolumes);
   return {
     ids: new Set(crowded.map(({ id }) => id)),
     text: `no node has the external volume ${name}: ${remedies(name, "")}`,
   };
+}
+
+/** For a task on each node: the nodes that may have the volume. Undefined if the task may create it. */
+export function nodesWithExternal(view: StoreView, name: string, service: Service): DataNodes | undefined {
+  if (!isExternal(view, name, service)) return undefined;
+  const nodes = view
+    .nodes()
+    .filter((node) => createdOn(node, name) !== undefined || hasUnreportedVolumes(node));
+  return {
+    ids: new Set(nodes.map(({ id }) => id)),
+    text: `its node has no external volume ${name}: to start with an empty one, run creel volume create ${name} there`,
+  };
+}
+
+/** Whether the service's files leave it to the user to create the volume. */
+function isExternal(view: StoreView, name: string, service: Service): boolean {
+  const record = view.of(STACK_RECORDS).get(stackOf(service) ?? "");
+  if (!record?.externalVolumes.includes(name)) return false;
+  // a rollback does not change the record
+  return !expandedUsesOf(view, service.spec).some((use) => use.name === name && use.declared);
 }
 
 function missingText(view: StoreView, name: string, copy: VolumeCopy): string {

@@ -34,7 +34,7 @@ import { DirectoryPlacement } from "./directories.ts";
 import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";
 import { commonNodes, type DataNodes } from "./requirements.ts";
-import { nodesOfUnreported, toDataNodes } from "./volume-nodes.ts";
+import { nodesOfUnreported, nodesWithExternal, toDataNodes } from "./volume-nodes.ts";
 
 /** Clients create a stack's services one by one. The stack counts as complete once none has been created for this long. */
 const STACK_PAUSE_MS = 1_500;
@@ -173,7 +173,7 @@ export class VolumePlacement {
     const own = all.filter((copy) => Object.hasOwn(copy.users, user));
     if (isPerNode(service)) {
       const here = all.filter(({ nodeId }) => nodeId === task.nodeId);
-      return here.length === 0 ? undefined : toDataNodes(view, name, here);
+      return here.length === 0 ? nodesWithExternal(view, name, service) : toDataNodes(view, name, here);
     }
     if (task.spec.members && !isTemplated(task, name)) return this.#locateForMember(name, service, task);
     if (own.length > 0) return toDataNodes(view, name, own);
