@@ -236,7 +236,7 @@ export class DataSteps {
     const last = complete(disk, copy);
     const stored = { ...structuredClone(mirror), record: next, isPending: true };
     disk.standby.getOrInsert(copy.id, new Map()).set(generation, stored);
-    const isShrunk = last && hasShrunk(sizeOf(last), sizeOf(mirror));
+    const isShrunk = last && hasShrunk(sizeOf(last), sizeOf(mirror), []);
     return {
       numbers: { [name]: sizeOf(mirror) },
       shrink: isShrunk ? { name, bytes: sizeOf(last), startedEmpty: false } : undefined,

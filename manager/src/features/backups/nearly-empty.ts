@@ -1,9 +1,9 @@
 // A volume whose latest backup is nearly empty, compared with an earlier one, until the operator restores or accepts it.
 import { conflict } from "@creel/shared";
 import { humanSize } from "@creel/shared/amounts";
-import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
-import { hasSize, SHRINK } from "@creel/shared/shrink";
+import { hasShrunk, hasSize, SHRINK } from "@creel/shared/shrink";
 import { operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { formatToMinute } from "./times.ts";
@@ -12,6 +12,22 @@ import { formatVolumeName, type VolumeInstance } from "./volume-instance.ts";
 const shortId = ({ id }: RepositorySnapshot): string => id.slice(0, 8);
 const sizeText = ({ bytes, time }: RepositorySnapshot): string =>
   `${humanSize(bytes)} on ${formatToMinute(time)}`;
+
+/**
+ * Detects a backup that is nearly empty compared with the last large one. Dump and file sizes are not comparable. `together` has
+ * the records of all volumes in this backup.
+ */
+export function detectShrink(
+  record: BackupRecord | undefined,
+  next: RepositorySnapshot,
+  together: (BackupRecord | undefined)[],
+): BackupRecord["shrink"] {
+  const from = record?.shrink?.from ?? record?.last;
+  if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;
+  if (record?.shrink) return next.bytes < SHRINK.regrown * from.bytes ? record.shrink : undefined;
+  const sizes = together.map((each) => each?.last?.bytes ?? 0);
+  return hasShrunk(from.bytes, next.bytes, sizes) ? { at: next.time, from } : undefined;
+}
 
 /** The last large backup, if this snapshot or standby copy has the data from after it had shrunk. */
 function largerBackup(view: StoreView, snapshot: RepositorySnapshot): RepositorySnapshot | undefined {

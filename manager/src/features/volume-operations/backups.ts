@@ -11,13 +11,13 @@ import {
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
 import { headOf } from "@creel/shared/lineage";
 import { allows, placeOn, placeText } from "@creel/shared/places";
-import { hasShrunk, hasSize, SHRINK } from "@creel/shared/shrink";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { WalStreamClient } from "../backups/continuous/nodes.ts";
 import { chainFor, hasLeftChain } from "../backups/continuous/streams.ts";
 import { homeOn } from "../backups/directories.ts";
 import { instancesNamed } from "../backups/inventory.ts";
 import { dumpOf, isWholeDump } from "../backups/labels.ts";
+import { detectShrink } from "../backups/nearly-empty.ts";
 import { requireWritableRepository, writerOf } from "../backups/recovery.ts";
 import { changeConfig, PRUNE_RECORD, requireConfig, STATE_SERIES } from "../backups/settings.ts";
 import { formatVolumeName, type VolumeInstance } from "../backups/volume-instance.ts";
@@ -112,7 +112,9 @@ async function backUp(
   const records = new Map<string, Partial<BackupRecord>>();
   for (const [i, instance] of instances.entries()) {
     const last = snapshots[i]!;
-    const shrink = work.operation.accept ? undefined : detectShrink(recordOf(instance), last);
+    const shrink = work.operation.accept
+      ? undefined
+      : detectShrink(recordOf(instance), last, instances.map(recordOf));
     const node = work.view.node(nodeId);
     records.set(instance.series, {
       last,
@@ -191,15 +193,4 @@ async function isReceiverRewound(
   return (
     (await receivers.request(work.view, { nodeId, chainId: chain.id }, "store")).supersededBy !== undefined
   );
-}
-
-/** Detects a backup that is nearly empty compared with the last large one. Dump and file sizes are not comparable. */
-export function detectShrink(
-  record: BackupRecord | undefined,
-  next: RepositorySnapshot,
-): BackupRecord["shrink"] {
-  const from = record?.shrink?.from ?? record?.last;
-  if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;
-  if (record?.shrink) return next.bytes < SHRINK.regrown * from.bytes ? record.shrink : undefined;
-  return hasShrunk(from.bytes, next.bytes) ? { at: next.time, from } : undefined;
 }

@@ -1,6 +1,6 @@
 // Detects a source that has lost most of its data, so that the previous generation is kept.
 import type { Offered } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { hasShrunk, SHRINK } from "@creel/shared/shrink";
+import { hasShrunk } from "@creel/shared/shrink";
 import { permanentError, type StepContext } from "../environment.ts";
 import { lastLines, runProgram } from "../programs.ts";
 
@@ -10,16 +10,12 @@ export interface SourceChange extends Pick<Offered, "startedEmpty"> {
   after: number;
 }
 
-/**
- * The index of a source that has lost its data, or -1. A small secondary directory, such as a spool, is allowed to become
- * empty.
- */
+/** The index of a source that has lost its data, or -1. */
 export function findShrunk(sources: SourceChange[]): number {
-  return sources.findIndex(({ before, after, startedEmpty }) => {
-    const matters = before >= SHRINK.bytes || sources.every((other) => other.before <= before);
-    if (before === 0 || !matters) return false;
-    return after === 0 || startedEmpty === true || hasShrunk(before, after);
-  });
+  const sizes = sources.map(({ before }) => before);
+  return sources.findIndex(({ before, after, startedEmpty }) =>
+    hasShrunk(before, startedEmpty ? 0 : after, sizes),
+  );
 }
 
 /** The total size of the regular files below a path. */
