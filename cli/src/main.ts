@@ -1,7 +1,11 @@
 import { runCommandLine } from "./command-line.ts";
 
-// The reader of a pipe may exit first, as in `creel ps | head -1`.
-process.stdout.on("error", (error: NodeJS.ErrnoException) => process.exit(error.code === "EPIPE" ? 0 : 1));
+/** As after SIGPIPE, which Node.js ignores. The command has not finished, so its outcome is unknown. */
+const CLOSED_PIPE = 141;
+
+process.stdout.on("error", (error: NodeJS.ErrnoException) =>
+  process.exit(error.code === "EPIPE" ? CLOSED_PIPE : 1),
+);
 void runCommandLine(process.argv.slice(2)).then((status) => {
   if (status !== undefined) process.exitCode = status;
 });
