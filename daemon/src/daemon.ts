@@ -181,7 +181,7 @@ export async function startDaemon(
       engine,
       manager: () => cluster.member?.manager,
       inSwarm: () => cluster.local().state !== "inactive",
-      routes: () => proxy.metrics(),
+      proxy: () => proxy.metrics(),
       hostname,
       dataRoot: config.dataRoot,
       version: facts.version,

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { CreelError } from "@creel/shared";
+import type { ResponseMetrics } from "@creel/shared/api/http-routes";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "@creel/worker";
 import { Metrics } from "../src/metrics/metrics.ts";
+import { Scrape } from "../src/metrics/scrape.ts";
+import { SlotMetrics } from "../src/metrics/slots.ts";
 
 describe("a node's metrics", () => {
   const engine = (list: () => Promise<unknown>) =>
@@ -14,7 +18,7 @@ describe("a node's metrics", () => {
       engine: client,
       manager: () => undefined,
       inSwarm: () => true,
-      routes: async () => [],
+      proxy: async () => ({ routes: [], tasks: new Map() }),
       hostname: () => "node1",
       dataRoot: "/",
       version: "1.2.3",
@@ -62,5 +66,35 @@ describe("a node's metrics", () => {
     const lines = await samples(metrics);
     assert.ok(lines.includes('swarm_raft_transaction_latency_seconds_bucket{le="0.005"} 1'));
     assert.ok(lines.includes("swarm_raft_transaction_latency_seconds_count 2"));
+  });
+});
+
+describe("the requests of a slot", () => {
+  it("are one series that never drops, through an update, its rollback and a restart of the proxy", () => {
+    const metrics = new SlotMetrics();
+    const scrapeWith = (counts: Record<string, number>): string[] => {
+      const tasks = Object.keys(counts).map((id) => ({
+        labels: {
+          [TASK_LABEL]: id,
+          "com.docker.swarm.service.name": "web",
+          "com.docker.swarm.task.name": `web.2.${id}`,
+        },
+      }));
+      const served = Object.entries(counts).map(([id, count]): [string, ResponseMetrics] => [
+        id,
+        { Responses: [0, count, 0, 0, 0], Latencies: [count], LatencySeconds: 0 },
+      ]);
+      const scrape = new Scrape();
+      metrics.add(scrape, tasks, new Map(served), "node1");
+      return scrape.text().match(/^creel_task_requests_total.*/gm) ?? [];
+    };
+    const series = (value: number) => [
+      `creel_task_requests_total{stack="",service="web",task="web.2",node="node1"} ${value}`,
+    ];
+    assert.deepEqual(scrapeWith({ old: 100 }), series(100));
+    assert.deepEqual(scrapeWith({ old: 110, fresh: 5 }), series(115));
+    assert.deepEqual(scrapeWith({ old: 120 }), series(125));
+    assert.deepEqual(scrapeWith({}), []);
+    assert.deepEqual(scrapeWith({ old: 3 }), series(128));
   });
 });

@@ -20,6 +20,7 @@ import { type ClusterEvent, eventsOf } from "./diagnostics/events.ts";
 import { Monitor } from "./diagnostics/status/monitor.ts";
 import { withStatus } from "./diagnostics/status/why.ts";
 import { DeploymentMarks } from "./diagnostics/usage/deployment-marks.ts";
+import { withReplicaLoad } from "./diagnostics/why/replica-load.ts";
 import { why } from "./diagnostics/why/why.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import type { ManagerContext } from "./feature.ts";
@@ -260,7 +261,14 @@ export class Manager {
 
   /** Explains the state of a service, task or node. */
   async why(kind: Why["kind"], id: string): Promise<Why> {
-    return withStatus(this.#why(await this.#replica.linearizableView(), kind, id), this.monitor.health());
+    const view = await this.#replica.linearizableView();
+    const stored = withStatus(this.#why(view, kind, id), this.monitor.health());
+    return await withReplicaLoad(
+      stored,
+      view,
+      (service) => this.monitor.stats([service]),
+      this.#options.clock,
+    );
   }
 
   #why(view: StoreView, kind: Why["kind"], id: string): Why {

@@ -2,13 +2,15 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { MetricsBackend } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import { CreelError, messageOf } from "@creel/shared";
-import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { EngineClient } from "@creel/worker";
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
+import type { ProxyMetrics } from "../proxy/responses.ts";
+import { readCounters } from "../usage/counters.ts";
 import { addClusterMetrics } from "./cluster.ts";
 import { addRouteMetrics } from "./routes.ts";
 import { Scrape } from "./scrape.ts";
+import { SlotMetrics } from "./slots.ts";
 import { addUsageMetrics } from "./usage.ts";
 
 const SCRAPE_MS = 5_000;
@@ -21,8 +23,7 @@ export interface MetricsSources {
   /** This node's manager; undefined if the node is not a manager. */
   manager(): Manager | undefined;
   inSwarm(): boolean;
-  /** The counters of this node's proxy. */
-  routes(): Promise<RouteMetrics[]>;
+  proxy(): Promise<ProxyMetrics>;
   hostname(): string;
   dataRoot: string;
   version: string;
@@ -32,6 +33,7 @@ export interface MetricsSources {
 /** A node's Prometheus metrics. Metrics that dockerd has too have dockerd's names. */
 export class Metrics implements MetricsBackend {
   readonly #registry = new Registry();
+  readonly #slots = new SlotMetrics();
   readonly #sources: MetricsSources;
   readonly #requests: Histogram;
   readonly #proposals: Histogram;
@@ -94,8 +96,12 @@ export class Metrics implements MetricsBackend {
     const scrape = new Scrape();
     const manager = this.#sources.manager();
     if (manager) addClusterMetrics(scrape, manager.monitor);
-    await addUsageMetrics(scrape, engine.containers, hostname(), dataRoot);
-    addRouteMetrics(scrape, await this.#sources.routes());
+    // still serve the other metrics while the engine is unavailable
+    const tasks = await readCounters(engine.containers, false).catch(() => []);
+    addUsageMetrics(scrape, tasks, hostname(), dataRoot);
+    const proxy = await this.#sources.proxy();
+    addRouteMetrics(scrape, proxy.routes);
+    this.#slots.add(scrape, tasks, proxy.tasks, hostname());
     return scrape.text();
   }
 

@@ -1,5 +1,5 @@
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { type ContainerCounters, type CountingEngine, readCounters, readMachine } from "../usage/counters.ts";
+import { type ContainerCounters, readMachine } from "../usage/counters.ts";
 import type { Sample, Scrape } from "./scrape.ts";
 
 /** The name after `creel_task_`, the help, and the value. */
@@ -14,13 +14,13 @@ const TASK_METRICS: [string, string, (task: ContainerCounters) => number][] = [
   ["disk_written_bytes_total", "Bytes that a task has written to disks", (task) => task.traffic.diskWrite],
 ];
 
-/** Adds the resource usage of this machine and its tasks. Tasks are omitted while the engine is unavailable. */
-export async function addUsageMetrics(
+/** Adds the resource usage of this machine and its tasks. */
+export function addUsageMetrics(
   scrape: Scrape,
-  engine: CountingEngine,
+  tasks: ContainerCounters[],
   node: string,
   dataRoot: string,
-): Promise<void> {
+): void {
   const machine = readMachine(dataRoot);
   const own = (value: number): Sample[] => [[{ node }, value]];
   scrape.counter("creel_node_cpu_seconds_total", "Busy time of all CPUs", own(machine.cpuSeconds));
@@ -28,15 +28,21 @@ export async function addUsageMetrics(
   scrape.gauge("creel_node_memory_size_bytes", "Memory of the machine", own(machine.memorySize));
   scrape.gauge("creel_node_disk_used_bytes", "Used space of the data root's disk", own(machine.diskUsed));
   scrape.gauge("creel_node_disk_size_bytes", "Size of the data root's disk", own(machine.diskSize));
-  // still serve the other metrics while the engine is unavailable
-  const tasks = await readCounters(engine, false).catch(() => []);
   for (const [name, help, read] of TASK_METRICS) {
     const samples = tasks.map((task): Sample => [labelsOf(task, node), read(task)]);
     scrape[name.endsWith("_total") ? "counter" : "gauge"](`creel_task_${name}`, help, samples);
   }
 }
 
-function labelsOf({ labels }: ContainerCounters, node: string): Record<string, string> {
+function labelsOf(container: ContainerCounters, node: string): Record<string, string> {
+  return { ...slotLabels(container, node), id: container.labels[TASK_LABEL]?.slice(0, 12) ?? "", node };
+}
+
+/** The labels that a task shares with its replacements. */
+export function slotLabels(
+  { labels }: Pick<ContainerCounters, "labels">,
+  node: string,
+): Record<"stack" | "service" | "task", string> {
   const service = labels["com.docker.swarm.service.name"] ?? "";
   // SERVICE.SLOT.ID, or SERVICE.NODE-ID.ID
   const slot = /\.(\d{1,9})\.\w+$/.exec(labels["com.docker.swarm.task.name"] ?? "")?.[1];
@@ -44,7 +50,5 @@ function labelsOf({ labels }: ContainerCounters, node: string): Record<string, s
     stack: labels["com.docker.stack.namespace"] ?? "",
     service,
     task: `${service}.${slot ?? node}`,
-    id: labels[TASK_LABEL]?.slice(0, 12) ?? "",
-    node,
   };
 }

@@ -15,7 +15,7 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Clock, CreelError, elapsed, sleep } from "@creel/shared";
-import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { ResponseMetrics, RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { livePid } from "../host/pidfile.ts";
@@ -46,6 +46,8 @@ export interface ProcessStatus {
   hasBalancer: boolean;
   ports: { port: number; error: string }[];
   routes: RouteMetrics[];
+  /** This node's tasks, once for each port that has had requests. A proxy of 0.7.0 omits them. */
+  tasks?: ({ id: string } & ResponseMetrics)[];
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
   /** Request counts of the tasks of services on probation. */

@@ -2,7 +2,7 @@ import { createPublicKey, generateKeyPairSync } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Clock, type Logger, messageOf } from "@creel/shared";
-import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { ResponseMetrics } from "@creel/shared/api/http-routes";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type {
@@ -20,6 +20,7 @@ import type { NodeActivity } from "./activity.ts";
 import { findTask, type LocalTask, refusalText, unroutableReason } from "./local-tasks.ts";
 import { killProxy, type ProxyPaths, processBasePaths } from "./process.ts";
 import { ProxyProcesses } from "./processes.ts";
+import { addResponses, type ProxyMetrics } from "./responses.ts";
 import { TaskChecks } from "./task-checks.ts";
 
 /** The managers' entries, and those that this node adds. */
@@ -152,10 +153,12 @@ export class ProxySupervisor implements HttpProxy {
     await this.#processes.drain(taskId, ms);
   }
 
-  /** The counters of the routes that have had requests through this node. */
-  async metrics(): Promise<RouteMetrics[]> {
+  async metrics(): Promise<ProxyMetrics> {
     // an unresponsive proxy has no counters
-    return (await this.#processes.current?.status().catch(() => undefined))?.routes ?? [];
+    const status = await this.#processes.current?.status().catch(() => undefined);
+    const tasks = new Map<string, ResponseMetrics>();
+    for (const port of status?.tasks ?? []) tasks.set(port.id, addResponses(port, tasks.get(port.id)));
+    return { routes: status?.routes ?? [], tasks };
   }
 
   /** The id of the service that has a route; undefined if there is no such route. */

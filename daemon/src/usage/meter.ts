@@ -1,5 +1,5 @@
 import { type Clock, type Logger, type Millis, messageOf, Semaphore, sleep, unary } from "@creel/shared";
-import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { ResponseMetrics } from "@creel/shared/api/http-routes";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type CurrentUsage,
@@ -10,6 +10,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import type { NodeServer } from "@creel/shared/tls";
 import { PLOTTED } from "@creel/shared/usage-series";
+import { countsOf } from "../proxy/responses.ts";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import {
   type ContainerCounters,
@@ -44,7 +45,8 @@ interface Reading {
   all: boolean;
   containers: Map<string, ContainerCounters>;
   machine: MachineCounters;
-  routes: Map<string, RouteMetrics>;
+  /** By the ids of routes and tasks. */
+  responses: Map<string, ResponseMetrics>;
   /** The rates since the reading before; undefined if that was too long ago. */
   usage: CurrentUsage | undefined;
 }
@@ -130,34 +132,47 @@ export class UsageMeter {
   async #measure(wantsAll: boolean, isCurrent: boolean): Promise<Reading> {
     const { engine, proxy, dataRoot, clock } = this.#options;
     const all = wantsAll || clock.now() < this.#allUntil;
-    const [containers, routes] = await Promise.all([readCounters(engine, all), proxy.metrics()]);
+    const [containers, { routes, tasks }] = await Promise.all([readCounters(engine, all), proxy.metrics()]);
     const [at, machine, before] = [clock.now(), readMachine(dataRoot), this.#last];
     this.#options.highMemory.record(containers, at);
     let usage: CurrentUsage | undefined;
     if (before) {
+      const ratesOf = (id: string, now: ResponseMetrics) =>
+        requestRates(now, before.responses.get(id), at - before.at);
       usage = {
-        containers: containers.map((now) => sampleOf(now, before.containers.get(now.id))),
+        containers: containers.map((now) => {
+          const sample = sampleOf(now, before.containers.get(now.id));
+          const served = tasks.get(sample.taskId);
+          return served
+            ? { ...sample, requestTotal: countsOf(served), requestRate: ratesOf(sample.taskId, served) }
+            : sample;
+        }),
         cpu: perSecond(machine.cpuSeconds - before.machine.cpuSeconds, at - before.at),
         memory: machine.memory,
         diskUsed: machine.diskUsed,
         diskSize: machine.diskSize,
       };
-      const requests = routes.map((now) => ({
-        serviceId: proxy.serviceOf(now.Route) ?? "",
-        ...requestRates(now, before.routes.get(now.Route), at - before.at),
-      }));
-      this.#history.add(before.at, at, seriesOf(usage, requests));
+      const arrived = routes.map((now) => {
+        const { requests, errors, seconds } = ratesOf(now.Route, now);
+        return {
+          serviceId: proxy.serviceOf(now.Route) ?? "",
+          Requests: requests,
+          Errors: errors,
+          RequestSeconds: seconds,
+        };
+      });
+      this.#history.add(before.at, at, seriesOf(usage, arrived));
     }
     const byId = new Map(containers.map((each) => [each.id, each]));
-    // keep the old counters if the proxy did not respond, or its next totals would look like a burst
-    const byRoute =
-      before && routes.length === 0 ? before.routes : new Map(routes.map((each) => [each.Route, each]));
+    const responses = new Map(tasks);
+    for (const route of routes) responses.set(route.Route, route);
     this.#last = {
       at,
       all,
       containers: byId,
       machine,
-      routes: byRoute,
+      // keep the old counters if the proxy did not respond, or its next totals would look like a burst
+      responses: before && responses.size === 0 ? before.responses : responses,
       usage: isCurrent ? usage : undefined,
     };
     return this.#last;

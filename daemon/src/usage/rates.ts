@@ -1,9 +1,15 @@
 // Computes rates from two readings of cumulative counters.
-import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { ResponseMetrics } from "@creel/shared/api/http-routes";
 import type { PlottedUsage } from "@creel/shared/api/usage";
-import type { ContainerSample, CurrentUsage, Traffic } from "@creel/shared/gen/cluster/v1/usage.ts";
+import type {
+  ContainerSample,
+  CurrentUsage,
+  RequestCounts,
+  Traffic,
+} from "@creel/shared/gen/cluster/v1/usage.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { ALL_TASKS, MACHINE, PLOTTED } from "@creel/shared/usage-series";
+import { countsOf, responsesSince } from "../proxy/responses.ts";
 import type { ContainerCounters } from "./counters.ts";
 
 /** Rates over a shorter interval are too noisy. */
@@ -37,21 +43,22 @@ export function sampleOf(now: ContainerCounters, earlier: ContainerCounters | un
       diskRead: rate("diskRead"),
       diskWrite: rate("diskWrite"),
     },
+    requestTotal: undefined,
+    requestRate: undefined,
   };
 }
 
-/** A route's requests per second since the previous reading. Handles the counter reset of a new proxy. */
+/** The requests per second of a route or a task since the previous reading. */
 export function requestRates(
-  now: RouteMetrics,
-  earlier: RouteMetrics | undefined,
+  now: ResponseMetrics,
+  earlier: ResponseMetrics | undefined,
   ms: number,
-): Partial<PlottedUsage> {
-  const count = (of: RouteMetrics | undefined) => of?.Responses.reduce((a, b) => a + b, 0) ?? 0;
-  const before = count(earlier) <= count(now) ? earlier : undefined;
+): RequestCounts {
+  const { requests, errors, seconds } = countsOf(responsesSince(now, earlier));
   return {
-    Requests: perSecond(count(now) - count(before), ms),
-    Errors: perSecond((now.Responses.at(-1) ?? 0) - (before?.Responses.at(-1) ?? 0), ms),
-    RequestSeconds: perSecond(now.LatencySeconds - (before?.LatencySeconds ?? 0), ms),
+    requests: perSecond(requests, ms),
+    errors: perSecond(errors, ms),
+    seconds: perSecond(seconds, ms),
   };
 }
 

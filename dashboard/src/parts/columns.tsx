@@ -1,5 +1,6 @@
 // Columns that several tables share.
 import type { Usage } from "@creel/shared/api/usage";
+import { hasRequests, requestTexts } from "@creel/shared/overview";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { bytes, count, cpu, rate } from "../format.ts";
@@ -56,6 +57,29 @@ export function usageColumns<T>(usageOf: (item: T) => Usage | undefined): Column
     column("CPU", (usage) => usage.CPU, cpu, "narrow"),
     column("Memory", (usage) => usage.Memory, bytes, "narrow"),
     column("Network", (usage) => usage.NetworkIn + usage.NetworkOut, rate, "minor"),
+  ];
+}
+
+/** None unless one of the items has had a request. */
+export function requestColumns<T>(items: T[], usageOf: (item: T) => Usage | undefined): Column<T>[] {
+  if (!items.map(usageOf).some(hasRequests)) return [];
+  const column = (
+    title: string,
+    text: keyof ReturnType<typeof requestTexts>,
+    of: (usage: Usage, requests: number) => number,
+  ): Column<T> => ({
+    title,
+    class: "number narrow",
+    cell: (item) => requestTexts(usageOf(item))[text] ?? NONE,
+    by: (item) => {
+      const usage = usageOf(item);
+      return usage?.Requests ? of(usage, usage.Requests) : -1;
+    },
+  });
+  return [
+    column("Requests/s", "rate", (_, requests) => requests),
+    column("Errors", "errors", ({ Errors = 0 }, requests) => Errors / requests),
+    column("Latency", "latency", ({ RequestSeconds = 0 }, requests) => RequestSeconds / requests),
   ];
 }
 

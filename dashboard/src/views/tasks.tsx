@@ -1,10 +1,18 @@
 import type { TaskSummary } from "@creel/shared/api/overview";
+import { requestTexts } from "@creel/shared/overview";
 import { useRef } from "preact/hooks";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { bytes, cpu, rate } from "../format.ts";
 import { Card, Empty, Facts, filterBySearch, Page, Search, Time } from "../parts/basics.tsx";
-import { NodeLink, nameColumn, ServiceLink, stateColumn, usageColumns } from "../parts/columns.tsx";
+import {
+  NodeLink,
+  nameColumn,
+  requestColumns,
+  ServiceLink,
+  stateColumn,
+  usageColumns,
+} from "../parts/columns.tsx";
 import { Log } from "../parts/log.tsx";
 import { Why } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -52,7 +60,11 @@ export function TasksView() {
 }
 
 export function TaskTable({ tasks, rows }: { tasks: TaskSummary[]; rows?: number }) {
-  const columns = tasks.some((task) => task.Error) ? [...COLUMNS, ERROR] : COLUMNS;
+  const columns = [
+    ...COLUMNS,
+    ...requestColumns(tasks, ({ ID }) => cluster.taskUsage.get(ID)),
+    ...(tasks.some((task) => task.Error) ? [ERROR] : []),
+  ];
   return (
     <Table
       label="tasks"
@@ -74,6 +86,7 @@ export function TaskView({ id }: { id: string }) {
   seen.current = task;
   const service = cluster.services.get(task?.ServiceID ?? "")?.Name ?? "";
   const usage = cluster.taskUsage.get(id);
+  const requests = requestTexts(usage);
   return (
     <Page title={task?.Name ?? "An earlier task"} parent="Tasks" state={live ? stateOf(live) : "stopped"}>
       <div class="columns">
@@ -87,6 +100,9 @@ export function TaskView({ id }: { id: string }) {
               ["Memory", usage && bytes(usage.Memory)],
               ["Network", usage && `${rate(usage.NetworkIn)} in, ${rate(usage.NetworkOut)} out`],
               ["Disk", usage && `${rate(usage.DiskRead)} read, ${rate(usage.DiskWrite)} written`],
+              ["Requests", requests.rate && `${requests.rate}/s`],
+              ["Errors", requests.errors],
+              ["Latency", requests.latency],
               ["ID", <code>{id}</code>],
             ]}
           />

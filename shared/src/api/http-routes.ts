@@ -48,13 +48,9 @@ export interface HostCertificate {
   Failure?: { Message: string; Since: string; Attempts: number; RetryAt: string };
 }
 
-/**
- * Counters of one route on one node, since its proxy started serving the route. A request counts on the node where it arrives.
- */
-export interface RouteMetrics {
-  /** {@link HttpRoute.ID} */
-  Route: string;
-  /** Response counts by status class, 1xx to 5xx. The last class counts as errors. */
+/** A proxy's counters of the responses of a route or a task. */
+export interface ResponseMetrics {
+  /** Response counts by status class, 1xx to 5xx. The last class has all errors, including gRPC's. */
   Responses: number[];
   /**
    * A non-cumulative histogram of the time to response headers: one bucket for each of {@link LATENCY_BOUNDS}, and one for
@@ -62,6 +58,14 @@ export interface RouteMetrics {
    */
   Latencies: number[];
   LatencySeconds: number;
+}
+
+/**
+ * Counters of one route on one node, since its proxy started serving the route. A request counts on the node where it arrives.
+ */
+export interface RouteMetrics extends ResponseMetrics {
+  /** {@link HttpRoute.ID} */
+  Route: string;
   /** Requests retried on another task or connection. */
   Retries: number;
   /** Requests whose client gave up after 5 s or more without a response. */

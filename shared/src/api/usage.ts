@@ -1,5 +1,14 @@
-/** The resources that a container, a service or a machine uses now. */
-export interface Usage {
+/** Requests to routes: per second, or in total. */
+export interface RequestUsage {
+  Requests: number;
+  /** Requests that got a status of 500 or more, a gRPC status that means a server's fault, or no response. */
+  Errors: number;
+  /** The total request duration. Divided by `Requests`, it gives the mean latency in seconds. */
+  RequestSeconds: number;
+}
+
+/** The resources that a container, a service or a machine uses now. Requests are absent until the proxy has sent one. */
+export interface Usage extends Partial<RequestUsage> {
   /** CPU cores. */
   CPU: number;
   /** Bytes, without the page cache that the kernel can reclaim. */
@@ -24,8 +33,8 @@ export interface ContainerUsage extends Usage {
   /** Without a limit: the machine's memory. */
   MemoryLimit: number;
   PIDs: number;
-  /** Bytes since the container's start. */
-  Totals: Pick<Usage, "NetworkIn" | "NetworkOut" | "DiskRead" | "DiskWrite">;
+  /** Bytes since the container's start, and requests since the proxy began to route to it. */
+  Totals: Omit<Usage, "CPU" | "Memory">;
 }
 
 /** CPU and memory usage of a whole machine; network and disk traffic of its tasks. */
@@ -49,14 +58,7 @@ export interface ClusterStats {
 }
 
 /** The metrics that the usage history records. */
-export interface PlottedUsage extends Usage {
-  /** Requests to routes per second. */
-  Requests: number;
-  /** Responses per second with a status of 500 or more. */
-  Errors: number;
-  /** The total request duration. Divided by `Requests`, it gives the mean latency in seconds. */
-  RequestSeconds: number;
-}
+export interface PlottedUsage extends Omit<Usage, keyof RequestUsage>, RequestUsage {}
 
 /** The inputs of an autoscaling rule, summed over a service's replicas. */
 export interface PlottedLoad {

@@ -8,7 +8,7 @@ import type {
   TaskSummary,
 } from "../api/overview.ts";
 import type { ClusterStatus } from "../api/status.ts";
-import type { MissingNode, NodeUsage, Usage } from "../api/usage.ts";
+import type { MissingNode, NodeUsage, RequestUsage, Usage } from "../api/usage.ts";
 
 /** The number of activity entries that managers and clients retain. */
 export const MAX_ACTIVITY = 300;
@@ -71,6 +71,31 @@ export function addUsage(a: Usage | undefined, b: Usage): Usage {
     NetworkOut: (a?.NetworkOut ?? 0) + b.NetworkOut,
     DiskRead: (a?.DiskRead ?? 0) + b.DiskRead,
     DiskWrite: (a?.DiskWrite ?? 0) + b.DiskWrite,
+    ...((hasRequests(a) || hasRequests(b)) && {
+      Requests: (a?.Requests ?? 0) + (b.Requests ?? 0),
+      Errors: (a?.Errors ?? 0) + (b.Errors ?? 0),
+      RequestSeconds: (a?.RequestSeconds ?? 0) + (b.RequestSeconds ?? 0),
+    }),
+  };
+}
+
+/** Whether the proxy has ever sent a request to the task, or to one of the tasks. */
+export function hasRequests(usage: Partial<RequestUsage> | undefined): boolean {
+  return usage?.Requests !== undefined;
+}
+
+/** The request rate, the share of errors and the mean latency, for tables. Each is undefined while there is nothing to show. */
+export function requestTexts(
+  usage: Partial<RequestUsage> | undefined,
+): Record<"rate" | "errors" | "latency", string | undefined> {
+  const { Requests, Errors = 0, RequestSeconds = 0 } = usage ?? {};
+  if (!Requests) return { rate: Requests?.toString(), errors: undefined, latency: undefined };
+  const short = (value: number): number => Number(value.toFixed(value < 10 ? 1 : 0));
+  const latency = RequestSeconds / Requests;
+  return {
+    rate: `${short(Requests)}`,
+    errors: `${short((100 * Errors) / Requests)}%`,
+    latency: latency < 1 ? `${short(latency * 1000)}ms` : `${short(latency)}s`,
   };
 }
 

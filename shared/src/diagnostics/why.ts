@@ -47,6 +47,7 @@ export type WhyCode =
   | "route"
   | "no-task"
   | "site-failing"
+  | "requests"
   | "dns"
   | "certificate"
   | "loop-failed"

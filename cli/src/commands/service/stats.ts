@@ -1,5 +1,5 @@
 import type { ContainerUsage, Usage } from "@creel/shared/api/usage";
-import { addUsage } from "@creel/shared/overview";
+import { addUsage, hasRequests, requestTexts } from "@creel/shared/overview";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -52,16 +52,18 @@ export async function showServiceStats(context: Context, names: string[], o: Opt
     });
     return await formatList(
       rows.sort((a, b) => compareNatural(a.name, b.name)),
-      view(o),
+      view(o, rows),
       o,
     );
   });
 }
 
-function view(o: Options): ListView<Row> {
+function view(o: Options, rows: Row[]): ListView<Row> {
   const sum = ({ containers }: Row) => containers.reduce(addUsage, ZERO_USAGE);
   const rates = (a: number, b: number) => `${humanSize(a)}/s / ${humanSize(b)}/s`;
-  const numbers = Object.keys(ZERO_USAGE).map((name) => [name, (row: Row) => sum(row)[name as keyof Usage]]);
+  const names = [...Object.keys(ZERO_USAGE), "Requests", "Errors", "RequestSeconds"] as (keyof Usage)[];
+  const numbers = names.map((name) => [name, (row: Row) => sum(row)[name] ?? 0]);
+  const requestColumns = rows.map(sum).some(hasRequests) ? ["RequestRate", "ErrorPerc", "Latency"] : [];
   return {
     fields: {
       ...Object.fromEntries(numbers),
@@ -73,13 +75,26 @@ function view(o: Options): ListView<Row> {
       MemUsage: (row) => binarySize(sum(row).Memory),
       NetRate: (row) => rates(sum(row).NetworkIn, sum(row).NetworkOut),
       DiskRate: (row) => rates(sum(row).DiskRead, sum(row).DiskWrite),
+      RequestRate: (row) => requestTexts(sum(row)).rate ?? "-",
+      ErrorPerc: (row) => requestTexts(sum(row)).errors ?? "-",
+      Latency: (row) => requestTexts(sum(row)).latency ?? "-",
     },
     headings: {
       CPUPerc: "CPU %",
       MemUsage: "MEMORY",
       NetRate: "NET IN / OUT",
       DiskRate: "DISK READ / WRITE",
+      RequestRate: "REQ/s",
+      ErrorPerc: "ERRORS",
     },
-    columns: ["Name", o.tasks ? "Node" : "Tasks", "CPUPerc", "MemUsage", "NetRate", "DiskRate"],
+    columns: [
+      "Name",
+      o.tasks ? "Node" : "Tasks",
+      "CPUPerc",
+      "MemUsage",
+      "NetRate",
+      "DiskRate",
+      ...requestColumns,
+    ],
   };
 }

@@ -6,11 +6,11 @@ import { paint } from "../../output/style.ts";
 import { truncate, truncateMiddle, visibleWidth } from "../../output/text-width.ts";
 import { describeCounts, describeHealth, MARKS } from "../status/status.ts";
 import type { Model, Pane } from "./model.ts";
-import { HEADINGS, KINDS, type Kind, type Row, SORTS, USAGE_HEADINGS, usageCells } from "./tables.ts";
+import { HEADINGS, KINDS, type Kind, type Row, SORTS, usageColumns } from "./tables.ts";
 
 const MAX_PROBLEMS = 3;
-/** The widths of the columns after the name; a narrow terminal loses the last ones. */
-const WIDTHS = [9, 10, 9, 6, 8, 6, 6];
+/** The widths of the columns between the name and the usage. */
+const WIDTHS = [9, 10, 9];
 const MIN_NAME = 16;
 const MAX_NAME = 48;
 const KEYS = "Tab table  Enter tasks  l logs  w why  / filter  c m n s sort  ? keys  q quit";
@@ -69,7 +69,9 @@ function tableLines(model: Model, width: number, availableLines: number): string
     availableLines - 2 * tables.length,
     KINDS.indexOf(model.focus),
   );
-  const columns = WIDTHS.filter((_, i) => MIN_NAME + 2 + totalWidth(WIDTHS.slice(0, i + 1)) <= width);
+  const usage = usageColumns(model.overview);
+  const widths = [...WIDTHS, ...usage.map((column) => column.width)];
+  const columns = widths.filter((_, i) => MIN_NAME + 2 + totalWidth(widths.slice(0, i + 1)) <= width);
   const nameWidth = Math.max(1, Math.min(width - 2 - totalWidth(columns), MAX_NAME));
   const isLive = Number.isFinite(availableLines);
   return tables.flatMap(({ kind, rows }, t) => {
@@ -79,9 +81,18 @@ function tableLines(model: Model, width: number, availableLines: number): string
     const hasFocus = isLive && kind === model.focus;
     const [name, ...details] = HEADINGS[kind];
     const count = height < rows.length ? ` ${first + 1}-${first + height}/${rows.length}` : "";
-    const heading = align([name + count, "STATE", ...details, ...USAGE_HEADINGS], nameWidth, columns);
+    const heading = align(
+      [name + count, "STATE", ...details, ...usage.map((column) => column.heading)],
+      nameWidth,
+      columns,
+    );
     const lines = rows.slice(first, first + height).map((row, i) => {
-      const cells = [row.name, row.state, ...row.details, ...usageCells(row.usage)];
+      const cells = [
+        row.name,
+        row.state,
+        ...row.details,
+        ...usage.map(({ cell }) => (row.usage && cell(row.usage)) ?? "-"),
+      ];
       return rowLine(row, align(cells, nameWidth, columns), hasFocus && first + i === index);
     });
     const note = isLive ? truncate(printable(noteOf(model, kind)), width) : "";

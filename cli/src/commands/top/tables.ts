@@ -1,5 +1,5 @@
 import type { Usage } from "@creel/shared/api/usage";
-import type { Overview } from "@creel/shared/overview";
+import { hasRequests, type Overview, requestTexts } from "@creel/shared/overview";
 import { binarySize, humanSize } from "../../output/format.ts";
 
 export const KINDS = ["node", "service", "task"] as const;
@@ -103,14 +103,24 @@ export function sortRows(rows: Row[], key: SortKey): Row[] {
   );
 }
 
-export const USAGE_HEADINGS = ["CPU", "MEMORY", "NET/s", "DISK/s"];
+export interface UsageColumn {
+  heading: string;
+  width: number;
+  cell(usage: Usage): string | undefined;
+}
 
-export function usageCells(usage: Usage | undefined): string[] {
-  if (!usage) return ["-", "-", "-", "-"];
+/** A narrow terminal loses the last ones. Those of requests appear once a task has had one. */
+export function usageColumns({ taskUsage }: Overview): UsageColumn[] {
+  const requests: UsageColumn[] = [
+    { heading: "REQ/s", width: 6, cell: (usage) => requestTexts(usage).rate },
+    { heading: "ERRORS", width: 6, cell: (usage) => requestTexts(usage).errors },
+    { heading: "LATENCY", width: 7, cell: (usage) => requestTexts(usage).latency },
+  ];
   return [
-    `${(usage.CPU * 100).toFixed(usage.CPU < 10 ? 1 : 0)}%`,
-    binarySize(usage.Memory),
-    humanSize(usage.NetworkIn + usage.NetworkOut),
-    humanSize(usage.DiskRead + usage.DiskWrite),
+    { heading: "CPU", width: 6, cell: ({ CPU }) => `${(CPU * 100).toFixed(CPU < 10 ? 1 : 0)}%` },
+    { heading: "MEMORY", width: 8, cell: ({ Memory }) => binarySize(Memory) },
+    ...(taskUsage.values().some(hasRequests) ? requests : []),
+    { heading: "NET/s", width: 6, cell: ({ NetworkIn, NetworkOut }) => humanSize(NetworkIn + NetworkOut) },
+    { heading: "DISK/s", width: 6, cell: ({ DiskRead, DiskWrite }) => humanSize(DiskRead + DiskWrite) },
   ];
 }

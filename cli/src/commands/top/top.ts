@@ -13,7 +13,7 @@ const LEAVE_FULL_SCREEN = "\x1b[?7h\x1b[?25h\x1b[?1049l";
 const FRAME_MS = 30;
 /** How long to wait before treating Esc as a key press instead of the start of an escape sequence. */
 const ESCAPE_MS = 50;
-const NON_TTY_WIDTH = 110;
+const NON_TTY_WIDTH = 132;
 
 /** `creel top` without a container: a live view of the cluster on a terminal, otherwise a single snapshot. */
 export async function topOfCluster(context: Context): Promise<void> {

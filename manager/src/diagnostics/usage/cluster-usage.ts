@@ -1,5 +1,5 @@
 import { type Clock, maxOf } from "@creel/shared";
-import type { ClusterStats, MissingNode, Usage, UsageHistory } from "@creel/shared/api/usage";
+import type { ClusterStats, MissingNode, RequestUsage, Usage, UsageHistory } from "@creel/shared/api/usage";
 import { type NodeLoadServer, NodeLoadService } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -9,6 +9,7 @@ import {
   type HistoryRequest,
   type NodeUsageServer,
   NodeUsageService,
+  type RequestCounts,
   type Traffic,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -68,7 +69,7 @@ export class ClusterUsage {
             ...usageOf(sample),
             MemoryLimit: sample.memoryLimit,
             PIDs: sample.pids,
-            Totals: trafficOf(sample.total),
+            Totals: { ...trafficOf(sample.total), ...requestsOf(sample.requestTotal) },
           };
         }),
     );
@@ -124,8 +125,12 @@ function columnsOf<Name extends string>(
 }
 
 /** A container's usage, rounded so that an idle container's values stay constant. */
-export function usageOf({ cpu, memory, rate }: Pick<ContainerSample, "cpu" | "memory" | "rate">): Usage {
-  return { CPU: Math.round(cpu * 1e4) / 1e4, Memory: memory, ...trafficOf(rate) };
+export function usageOf({ cpu = 0, memory = 0, rate, requestRate }: Partial<ContainerSample>): Usage {
+  return { CPU: Math.round(cpu * 1e4) / 1e4, Memory: memory, ...trafficOf(rate), ...requestsOf(requestRate) };
+}
+
+function requestsOf(counts: RequestCounts | undefined): RequestUsage | undefined {
+  return counts && { Requests: counts.requests, Errors: counts.errors, RequestSeconds: counts.seconds };
 }
 
 function trafficOf(traffic: Traffic | undefined): Omit<Usage, "CPU" | "Memory"> {

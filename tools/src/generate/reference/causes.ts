@@ -49,6 +49,7 @@ export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = 
   route: "the state of a host's [routes](../networking/reverse-proxy.md)",
   "no-task": "the route's service has no ready task",
   "site-failing": "the site returns errors",
+  requests: "the requests, errors and latency of a replica",
   dns: "what the host name resolves to",
   certificate: "the state of the host's certificate",
   "loop-failed":
