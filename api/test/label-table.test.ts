@@ -214,6 +214,8 @@ describe("the label table", () => {
       ["creel.https.www.hosts", "creel.http.www.hosts"],
       ["creel.http.www.host", "creel.http.www.hosts"],
       ["creel.http.request-headers.X-User", "creel.http.request-header.X-User"],
+      ["creel.basic-auth", "creel.http.basic-auth"],
+      ["creel.alow", "creel.http.allow"],
       ["creel.FAILOVER", "creel.failover"],
     ] as const)
       assert.equal(

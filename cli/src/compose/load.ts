@@ -9,7 +9,7 @@ import type { Model, Service } from "./model.ts";
 import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
 import { type LoaderState, normalizeStackName, Project } from "./project.ts";
 import { ignoredText } from "./read/schema.ts";
-import { passStoredVariables } from "./stored-env.ts";
+import { overriddenByEnvFiles, passStoredVariables } from "./stored-env.ts";
 import type { Lookup } from "./variables.ts";
 
 export interface LoadOptions {
@@ -54,6 +54,8 @@ export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables
   valuesFrom?: string[];
   /** The cluster's variables that the files do not use. Reliable only if all services were loaded. */
   unusedValues: string[];
+  /** The cluster's variables for which a service's `env_file` has another value. */
+  overriddenValues: { key: string; variable: string }[];
   /** The ports that the files publish, but the environment does not. */
   unpublished?: string[];
   /** Looks up a variable as interpolation does. */
@@ -152,6 +154,7 @@ function readStack(
     folder: project.folder,
     nameInEnvFile,
     unusedValues: stored.filter((name) => !used.includes(name)),
+    overriddenValues: overriddenByEnvFiles(services, model.services, stored),
     lookup: project.lookup,
     inactive: Object.keys(all.services ?? {}).filter((key) => !Object.hasOwn(services, key)),
     positions,

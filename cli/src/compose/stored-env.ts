@@ -40,3 +40,19 @@ export function passStoredVariables(
     return names;
   });
 }
+
+/** The stored variables that a service gets from an `env_file` instead. `written` has the services before those files are read. */
+export function overriddenByEnvFiles(
+  written: Model["services"],
+  resolved: Model["services"],
+  stored: string[],
+): { key: string; variable: string }[] {
+  return Object.entries(resolved).flatMap(([key, { environment = {} }]) =>
+    stored
+      .filter((name) => !Object.hasOwn(written[key]?.environment ?? {}, name))
+      .filter(
+        (name) => typeof environment[name] === "string" && placeholdersIn(environment[name]).length === 0,
+      )
+      .map((variable) => ({ key, variable })),
+  );
+}

@@ -19,10 +19,10 @@ describe("service policies", () => {
 
   it("list settings without effect after up and in status, and --strict refuses them [main]", async () => {
     const compose = (more: string) => `services: {db: {${IDLE}, ${more}}}`;
-    const typo = "deploy: {labels: {creel.fail-over: 5m}}";
+    const typo = "deploy: {labels: {creel.drain: stop_first}}";
     const shop = project("shop", compose(`${typo}, privileged: true, storage_opt: {size: 1G}`));
     const all =
-      /shop_db: .*did you mean creel.failover\?\n.*storage_opt is ignored.*\n.*privileged is ignored.*\n?$/;
+      /shop_db: .*creel.drain must be stop-first.*\n.*storage_opt is ignored.*\n.*privileged is ignored.*\n?$/;
     const risks = async (count: number): Promise<string> => {
       let found: string[] = [];
       await until(`${count} risks`, async () => {
@@ -47,12 +47,51 @@ describe("service policies", () => {
 
     shop.write({ "compose.yaml": compose(typo) });
     assert.match(await shop.ok(...UP), /Nothing to change/);
-    assert.match(await risks(1), /creel.fail-over/);
+    assert.match(await risks(1), /creel.drain/);
 
     shop.write({ "compose.yaml": compose("") });
     assert.doesNotMatch(await shop.ok(...UP, "--strict"), /no effect/);
     await risks(0);
     assert.equal(await shop.ok("service", "ps", "-q", "shop_db"), tasks);
+  });
+
+  it("refuse an unknown label and isolation that would be dropped, until they are corrected", async () => {
+    const compose = (more: string, networks = "{}") =>
+      `{services: {app: {${IDLE}, ${more}}}, networks: ${networks}}`;
+    const apart = '{default: {driver_opts: {com.docker.network.bridge.enable_icc: "false"}}}';
+    const torrent = project("torrent", "");
+    for (const [file, error] of [
+      [compose("labels: {creel.basic-auth: users}"), /did you mean creel.http.basic-auth\?/],
+      [
+        compose("network_mode: 'container:vpn'"),
+        /isolation:\n.*no services have the name or container_name vpn/,
+      ],
+      [compose("network_mode: 'service:vpn'"), /isolation:\n.*has to be an active service/],
+      [compose("network_mode: non"), /isolation:\n.*"non" is not host, none/],
+      [compose("runtime: runsc"), /isolation:\n.*runtime runsc is ignored.*--host-access=true/],
+      [compose("", apart), /isolation:\n.*enable_icc=false has no effect/],
+    ] as const)
+      assert.match(await torrent.write({ "compose.yaml": file }).fails(...UP), error);
+    torrent.write({ "compose.yaml": compose("network_mode: 'container:vpn'") });
+    assert.match((await torrent.run(["stack", "run", "app", "true"])).stderr, /without their isolation/);
+    assert.equal(await torrent.ok("service", "ls", "-q", "--filter", "name=torrent_app"), "");
+
+    await project("tunnel", `services: {vpn: {${IDLE}, container_name: vpn}}`).ok(...UP);
+    assert.doesNotMatch(await torrent.ok(...UP, "--strict"), /ignored/);
+  });
+
+  it("refuse an env_file that newly overrides a stored variable", async () => {
+    const compose = (more: string) => ({
+      "compose.yaml": `services: {app: {${IDLE}, env_file: app.env, ${more}}}`,
+    });
+    const mail = project("mail", "").write({ ...compose(""), "app.env": "PASSWORD=dev" });
+    await mail.ok(...UP);
+    assert.equal((await mail.run(["env", "set", "PASSWORD"], "stored")).code, 0);
+    assert.match(await mail.ok(...UP), /PASSWORD of app comes from the files/);
+    await mail.write(compose("environment: [PASSWORD=$PASSWORD]")).ok(...UP);
+    assert.match(await mail.write(compose("")).fails(...UP), /env_file would override.*\n.*add PASSWORD: /);
+    assert.equal(await mail.sh("app", "echo $PASSWORD"), "stored");
+    await mail.write(compose("environment: [PASSWORD=dev]")).ok("up", "--dry-run");
   });
 
   it("show the same facts in a dry run and in inspect, and follow overrides", async () => {

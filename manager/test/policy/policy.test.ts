@@ -170,7 +170,7 @@ describe("a setting that cannot take effect", () => {
     ["creel.backup", "true", /has no data/],
     ["creel.role", "job", /without a job mode/],
   ] as const)
-    it(`is accepted with a warning, and becomes a risk: ${label}=${value}`, () => {
+    it(`is a warning and a risk of a service that has it: ${label}=${value}`, () => {
       const labelled = spec({ labels: { [label]: value } });
       admit(labelled);
       const { view } = cluster(labelled);

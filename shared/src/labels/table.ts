@@ -141,8 +141,13 @@ export function nearestLabel(name: string): string | undefined {
   );
   // without the common prefix, which would make all short names similar
   const comparable = (label: string): string => label.slice("creel.".length).toLowerCase();
-  const match = closest(comparable(name), candidates.map(comparable));
-  return candidates.find((each) => comparable(each) === match);
+  // as in creel.basic-auth for creel.http.basic-auth
+  const withoutGroup = (label: string): string => comparable(label).replace(/^[^.]+\./, "");
+  for (const shorten of [comparable, withoutGroup]) {
+    const match = closest(comparable(name), candidates.map(shorten));
+    if (match) return candidates.find((each) => shorten(each) === match);
+  }
+  return undefined;
 }
 
 function closest(word: string, known: readonly string[]): string | undefined {

@@ -14,13 +14,15 @@ export async function dropHostAccess({ client, warn }: Context, services: Deploy
   const swarm = await client.call("GET /swarm").catch(ignoreStatus(403));
   if (!swarm || swarm.Spec.ServiceConfig?.AllowHostAccess) return;
   const dropped: string[] = [];
-  for (const service of services)
+  for (const service of services) {
+    const runtime = service.Spec.TaskTemplate.ContainerSpec.RunOptions?.Runtime;
     for (const key of removeFrom(service)) {
       dropped.push(`${service.Spec.Name}: ${key}`);
       service.Ignored = [
         ...(service.Ignored ?? []),
-        `${key} is ignored, because it gives access to the node: run ${ADVICE}, and deploy again`,
+        `${key === "runtime" ? `${key} ${runtime}` : key} is ignored, because it gives access to the node: run ${ADVICE}, and deploy again`,
       ];
     }
+  }
   warn(`Ignoring options that give access to the nodes (${dropped.join(", ")}): allow them with ${ADVICE}`);
 }

@@ -2,6 +2,7 @@
 
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
+import { refuseDroppedIsolation } from "@creel/shared/dropped-isolation";
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
@@ -106,6 +107,9 @@ async function specOfFiles(
   const prepared = await convert(context, selection, cluster, images);
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
+  // The managers check this only for deployments.
+  if (!existing.includes(own.Spec.Name))
+    refuseDroppedIsolation([{ service: own.Spec.Name, wanted: own.Ignored ?? [], running: [] }]);
   await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context));
   const { ContainerSpec: container, Placement: placement = {} } = own.Spec.TaskTemplate;
   // No deployment may have recorded where the task's directories are.

@@ -1,7 +1,18 @@
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
+import { refuseDroppedIsolation } from "@creel/shared/dropped-isolation";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import {
+  contentOf,
+  currentDeployment,
+  deployedServices,
+  deploymentsOf,
+} from "@creel/shared/kinds/deployment";
+import { isCreelLabel, labelError, rowOf } from "@creel/shared/labels";
 import { type Issue, policyOf, sectionLabels } from "@creel/shared/policy";
+import { factsIn } from "@creel/shared/service-facts";
+import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
 /** Rejects a spec with a new label error. A service may keep, or roll back to, labels that an earlier release accepted. */
 export function admit(spec: ServiceSpec, existing?: Partial<Pick<Service, "spec" | "previousSpec">>): void {
@@ -16,4 +27,55 @@ export function admit(spec: ServiceSpec, existing?: Partial<Pick<Service, "spec"
   };
   const refused = policyOf(spec).issues.find(isRefused);
   if (refused) throw invalid(refused.text);
+}
+
+/** Rejects a new unknown `creel.*` label on a service, its containers or its volumes: it may be a mistyped protection. */
+export function admitLabelNames(view: StoreView, spec: ServiceSpec, existing: Service | undefined): void {
+  const unknown = unknownLabels(spec);
+  if (unknown.length === 0) return;
+  const accepted = new Set(predecessorsOf(view, spec, existing).flatMap(unknownLabels));
+  const name = unknown.find((each) => !accepted.has(each));
+  if (name === undefined) return;
+  const text = labelError(name, {}, "service") ?? "";
+  throw invalid(text.includes(": ") ? text : `${text}: remove it, or use another prefix than creel.`);
+}
+
+function unknownLabels({ labels, task }: ServiceSpec): string[] {
+  const { labels: ofContainers = {}, mounts = [] } = task?.container ?? {};
+  return [labels, ofContainers, ...mounts.map(({ volumeLabels }) => volumeLabels ?? {})].flatMap((all) =>
+    Object.keys(all).filter((name) => isCreelLabel(name) && !rowOf(name, all)),
+  );
+}
+
+/** A service's earlier versions, and the one that a rollback restores. One-off tasks and hooks mount the volumes of their stack. */
+function predecessorsOf(view: StoreView, spec: ServiceSpec, existing: Service | undefined): ServiceSpec[] {
+  const stack = stackOf({ spec });
+  const { runOf, preStartOf } = factsIn(spec.labels);
+  const sources = (runOf ?? preStartOf) ? view.services().filter((each) => stackOf(each) === stack) : [];
+  const isRollback = currentDeployment(view, stack)?.rollbackTo;
+  const restored = isRollback
+    ? deployedServices(view, stack).filter((each) => each.spec.name === spec.name)
+    : [];
+  return [
+    existing?.spec,
+    existing?.previousSpec,
+    ...[...sources, ...restored].map((each) => each.spec),
+  ].filter((each) => each !== undefined);
+}
+
+/** Rejects compose files with a new isolating setting that cannot take effect. */
+export function admitIgnoredSettings(view: StoreView, { stack }: Deploy, { services }: StackContent): void {
+  if (services.every(({ ignored }) => ignored.length === 0)) return;
+  // A deployment that has failed may have left some of its services running.
+  const last = contentOf(view, deploymentsOf(view, stack).at(-1)?.content ?? "").services;
+  const deployed = [...deployedServices(view, stack), ...last];
+  refuseDroppedIsolation(
+    services.map(({ spec: { name }, ignored }) => ({
+      service: name,
+      wanted: ignored,
+      running: view.serviceByName(name)
+        ? deployed.filter(({ spec }) => spec.name === name).flatMap((each) => each.ignored)
+        : [],
+    })),
+  );
 }

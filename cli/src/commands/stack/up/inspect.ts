@@ -28,6 +28,7 @@ import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
 import type { Project, Selection } from "./load.ts";
 import type { UpOptions } from "./options.ts";
+import { refuseOverriddenValues } from "./overridden-values.ts";
 import { prefetch } from "./prefetch.ts";
 import { warnOfTraefikLabels } from "./traefik.ts";
 
@@ -72,11 +73,13 @@ export async function inspect(
 /** Validates the selected services against the cluster's state, and decides where their bind mounts are stored. */
 export async function inspectServices(
   context: Context,
-  { name, stack, keys }: Selection,
+  selection: Selection,
   found: { paths: StackPaths; objects: StackObjects; takeover?: Takeover | undefined },
   o: ResolvePathsOptions = {},
 ): Promise<Inspection> {
+  const { name, stack, keys } = selection;
   const { objects, takeover } = found;
+  refuseOverriddenValues(selection, objects);
   // A migration would not copy volumes that are labelled as caches.
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, found.paths, objects.services);

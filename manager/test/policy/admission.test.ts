@@ -1,0 +1,90 @@
+import assert from "node:assert/strict";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { labelsFor } from "@creel/shared/service-facts";
+import type { RequestContext } from "../../src/control/proposal.ts";
+import { admitLabelNames } from "../../src/features/policy/admission.ts";
+import { deploy } from "../../src/features/stacks/requests.ts";
+import { Cluster, service } from "../stacks/cluster.ts";
+
+const STACK = { "com.docker.stack.namespace": "s" };
+const TYPO = { "creel.basic-auth": "users" };
+const MOUNTS = [
+  { type: "volume", source: "s_data", target: "/data", volumeLabels: { "creel.bakup": "true" } },
+];
+
+describe("an unknown label", () => {
+  for (const [place, options, meant] of [
+    ["a service", { labels: { ...STACK, ...TYPO } }, "creel.http.basic-auth"],
+    ["containers", { container: { labels: TYPO } }, "creel.http.basic-auth"],
+    ["a volume", { container: { mounts: MOUNTS } }, "creel.backup"],
+  ] as const)
+    it(`is refused on ${place}, unless the service has it already`, () => {
+      const sim = new Cluster();
+      const labelled = (image: string) => service("web", image, options);
+      sim.up([service("web", "web:1")]);
+      assert.match(sim.up([labelled("web:2")]).error, new RegExp(`did you mean ${meant}\\?`));
+      assert.equal(sim.images("web"), "web:1");
+
+      sim.service(sim.view.serviceByName("s_web")?.id ?? "", labelled("web:2").spec);
+      for (const image of ["web:3", "web:4"]) assert.equal(sim.up([labelled(image)]).state, "completed");
+      const { number } = sim.last;
+      for (const image of ["web:5", "web:6"]) sim.up([service("web", image)]);
+      assert.equal(sim.up([labelled("web:7")]).state, "failed");
+      assert.equal(sim.up(undefined, { rollbackTo: number }).state, "completed");
+      assert.equal(sim.images("web"), "web:4");
+    });
+
+  it("of a deployed volume does not stop a one-off task", () => {
+    const sim = new Cluster();
+    const container = { mounts: MOUNTS };
+    const { spec } = service("run", "web:1", {
+      container,
+      labels: { ...STACK, ...labelsFor({ runOf: "web" }) },
+    });
+    assert.throws(() => admitLabelNames(sim.view, spec, undefined), /unknown label creel.bakup/);
+    sim.service("web", service("web", "web:1", { container }).spec);
+    admitLabelNames(sim.view, spec, undefined);
+  });
+});
+
+describe("an ignored setting", () => {
+  const ignoring = (text: string, key = "web") => ({ ...service(key, "web:1"), ignored: [text] });
+  const NETWORK = "network s_default: the option com.docker.network";
+  const VPN =
+    "services.web.network_mode is ignored, so the task gets its own namespace: no services have the name vpn";
+
+  for (const [old, text = old] of [
+    [`compose.yaml:3: ${VPN}`, `compose.yaml:9: ${VPN}`],
+    ["runtime is ignored, because it gives access", "runtime runsc is ignored, because it gives access"],
+    ["cgroup_parent is ignored, because it gives access"],
+    ["compose.yaml:3:5: services.web.runtime: must be a string (services.web.runtime is ignored)"],
+    [`${NETWORK}.bridge.enable_ip_masquerade=False has no effect`],
+    [`${NETWORK}.bridge.host_binding_ipv4=127.0.0.1 has no effect`],
+  ] as [string, string?][])
+    it(`that isolates is refused, unless the service runs with it: ${text}`, () => {
+      const sim = new Cluster();
+      sim.up([service("web", "web:1")]);
+      assert.throws(() => sim.up([ignoring(text)]), /without their isolation:\n {2}service s_web: /);
+
+      // as a release without this check has stored it
+      const request = Deploy.fromPartial({
+        stack: "s",
+        content: { services: [{ ...ignoring(old), dependsOn: [] }] },
+      });
+      sim.apply(...deploy(request, { view: sim.view, checks: [] } as unknown as RequestContext).actions);
+      sim.run(60_000);
+      assert.equal(sim.up([ignoring(text)]).state, "completed");
+      assert.throws(() => sim.up([ignoring(text), ignoring(text, "api")]), /isolation:\n {2}service s_api: /);
+    });
+
+  it("that is harmless is accepted", () => {
+    for (const text of [
+      "runtime nvidia is ignored, because it gives access",
+      "privileged is ignored, because it gives access",
+      "compose.yaml:3: services.runtime.pid is ignored, so the task gets its own namespace",
+      `${NETWORK}.bridge.enable_icc=true has no effect`,
+      `${NETWORK}.bridge.host_binding_ipv4=0.0.0.0 has no effect`,
+    ])
+      assert.equal(new Cluster().up([ignoring(text)]).state, "completed");
+  });
+});
