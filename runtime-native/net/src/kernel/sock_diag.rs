@@ -19,6 +19,8 @@ pub(crate) const UNCONNECTED: u32 = 1 << 7;
 const ESTABLISHED: u32 = 1 << 1;
 /// Only the peer has closed its side.
 const CLOSE_WAIT: u32 = 1 << 8;
+/// This side has closed, and the peer has not acknowledged that: FIN_WAIT1, LAST_ACK and CLOSING.
+const FLUSHING: u32 = 1 << 4 | 1 << 9 | 1 << 11;
 /// The extension, and the attribute, with a socket's `tcp_info`.
 const INET_DIAG_INFO: u16 = 2;
 /// The attribute with an IPv6 listener's option IPV6_V6ONLY.
@@ -83,11 +85,18 @@ fn dump_with(
 }
 
 /// A part of the kernel's `tcp_info`. Before any data, the times count from the handshake.
-pub(crate) struct TcpInfo {
+#[derive(Debug, PartialEq, Eq)]
+pub struct TcpInfo {
+    /// The lower half of the socket's cookie.
+    pub id: u32,
+    /// This side has closed the connection, but may not have sent all its data yet.
+    pub is_closed: bool,
     pub millis_since_sent: u32,
     pub millis_since_received: u32,
-    pub has_sent: bool,
-    pub has_received: bool,
+    pub segments_sent: u32,
+    pub segments_received: u32,
+    /// Data waits to be sent, and not because the peer has stopped responding.
+    pub has_backlog: bool,
 }
 
 impl TcpInfo {
@@ -95,10 +104,13 @@ impl TcpInfo {
         let info = Attributes::parse(answer.get(MESSAGE_LENGTH..)?).get(INET_DIAG_INFO)?;
         let field = |offset: usize| Some(u32::from_ne_bytes(info.get(offset..offset + 4)?.try_into().ok()?));
         Some(Self {
-            millis_since_sent: field(44)?,     // tcpi_last_data_sent
-            millis_since_received: field(52)?, // tcpi_last_data_recv
-            has_received: field(152)? > 0,     // tcpi_data_segs_in
-            has_sent: field(156)? > 0,         // tcpi_data_segs_out
+            id: u32::from_ne_bytes(answer[44..48].try_into().ok()?),
+            is_closed: FLUSHING & (1 << answer[1]) != 0,
+            millis_since_sent: field(44)?,                // tcpi_last_data_sent
+            millis_since_received: field(52)?,            // tcpi_last_data_recv
+            segments_received: field(152)?,               // tcpi_data_segs_in
+            segments_sent: field(156)?,                   // tcpi_data_segs_out
+            has_backlog: field(144)? > 0 && info[2] == 0, // tcpi_notsent_bytes, tcpi_retransmits
         })
     }
 }
@@ -107,7 +119,7 @@ impl TcpInfo {
 pub(crate) fn tcp_connections(netns: &Netns, mut each: impl FnMut(InetSocket, TcpInfo)) -> Result<()> {
     dump(
         netns,
-        &[(Protocol::Tcp, ESTABLISHED | CLOSE_WAIT)],
+        &[(Protocol::Tcp, ESTABLISHED | CLOSE_WAIT | FLUSHING)],
         |_, answer| {
             if let Some((socket, info)) = parse(answer).zip(TcpInfo::parse(answer)) {
                 each(socket, info);

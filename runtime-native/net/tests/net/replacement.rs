@@ -162,6 +162,34 @@ fn a_request_in_flight_differs_from_an_idle_connection() {
 }
 
 #[test]
+fn unsent_data_is_a_backlog_even_after_the_server_has_closed() {
+    let world = World::new();
+    let (server, client) = (world.machine(1), world.machine(2));
+    let listener = server.run(|| TcpListener::bind("0.0.0.0:80")).unwrap().unwrap();
+    let activity = || client_activity(&server, &[80].into()).unwrap();
+    let _slow = connect(&client, machine_address(1), 80).unwrap();
+    let (mut sending, _) = listener.accept().unwrap();
+    let idle = activity().connections.remove(0);
+    assert!(!idle.has_backlog && idle.segments_sent == 0, "{idle:?}");
+    sending
+        .set_write_timeout(Some(Duration::from_millis(300)))
+        .unwrap();
+    while sending.write(&[0; 65_536]).is_ok() {}
+    drop(sending);
+    let closed = activity();
+    let found = &closed.connections[0];
+    assert!(
+        found.id == idle.id && found.is_closed && found.has_backlog,
+        "{found:?}"
+    );
+    assert!(
+        found.segments_sent > 0 && found.segments_received == 0,
+        "{found:?}"
+    );
+    assert_eq!(closed.quiet_millis, None);
+}
+
+#[test]
 fn only_non_loopback_listeners_count_as_servers() {
     let world = World::new();
     let host = world.machine(1);

@@ -11,7 +11,7 @@ use crate::container::Containers;
 use crate::container::errors::runtime_error;
 use crate::error::Result;
 use crate::network::net_error;
-use crate::proto::{ContainerStats, InterfaceStats, IoStats, ListeningReply};
+use crate::proto::{ClientConnection, ContainerStats, InterfaceStats, IoStats, ListeningReply};
 
 /// The largest integer that JavaScript clients can represent.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
@@ -55,7 +55,16 @@ impl Containers {
             let activity = creel_net::client_activity(&netns, &ports).map_err(net_error)?;
             // A kernel without udp_diag cannot tell.
             let accepts_nothing = ports.is_empty() && creel_net::has_servers(&netns).is_ok_and(|has| !has);
+            let connections = activity.connections.iter().map(|info| ClientConnection {
+                id: info.id,
+                segments_sent: info.segments_sent,
+                segments_received: info.segments_received,
+                millis_since_sent: info.millis_since_sent,
+                millis_since_received: info.millis_since_received,
+                has_backlog: info.has_backlog,
+            });
             Ok(ListeningReply {
+                connections: connections.collect(),
                 accepts_nothing: Some(accepts_nothing),
                 ports: ports.into_iter().map(u32::from).collect(),
                 quiet_millis: activity.quiet_millis,
