@@ -78,6 +78,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.depends-on": ["db"],
   "creel.check": ["/up", ROUTE],
   "creel.keep-old": ["1h", ROUTE],
+  "creel.health.restart": ["false"],
   "creel.dns.starting": ["true"],
   "creel.affinity.near": ["db"],
   "creel.affinity.away": ["db"],

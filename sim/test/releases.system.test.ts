@@ -1,21 +1,9 @@
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { unary } from "@creel/shared";
-import { NetworkSpec, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { NodeStacksService, PathList } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { ResolveReply, type ResolveRequest } from "@creel/shared/gen/engine/v1/engine.ts";
-import { unavailableEngine } from "../../api/test/support.ts";
-import type { DefineCommand } from "../../cli/src/command.ts";
-import { update as updateNode } from "../../cli/src/commands/node/nodes.ts";
-import { create, update } from "../../cli/src/commands/service/services.ts";
-import { up } from "../../cli/src/commands/stack/up/command.ts";
-import { Exit } from "../../cli/src/error.ts";
-import { VolumeSteps } from "../src/volume-steps.ts";
+import { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { World } from "../src/world.ts";
-import { runCommand, type Surroundings } from "./commands.ts";
 import { type Program, Programs } from "./programs.ts";
 import {
   BAD_DEPLOYMENTS,
@@ -24,25 +12,7 @@ import {
   GOOD_UPDATES,
   type Release,
 } from "./release-table.ts";
-
-const COMMANDS: Record<string, DefineCommand> = {
-  "service create": create,
-  "service update": update,
-  "node update": updateNode,
-  "stack up": up,
-};
-const digestOf = (ref: string) => `sha256:${createHash("sha256").update(ref.split("@")[0]!).digest("hex")}`;
-const images = {
-  resolve: async ({ ref }: ResolveRequest) =>
-    ResolveReply.fromPartial({ digest: digestOf(ref), imageIds: [digestOf(ref)] }),
-};
-const surroundings: Surroundings = {
-  engine: Object.create(unavailableEngine, {
-    images: { value: images },
-    networks: { value: { list: async () => ({ networks: [] }) } },
-  }),
-  findImages: async () => ({ found: [], silent: [] }),
-};
+import { allowDeployments, runRelease } from "./releases.ts";
 
 describe("releases, with the real commands:", function () {
   this.timeout(120_000);
@@ -59,46 +29,12 @@ describe("releases, with the real commands:", function () {
 
   async function start(table: Record<string, Program>): Promise<void> {
     world = new World(1, { managers: 1, workers: 1 }, 10_000);
-    new VolumeSteps(world);
-    const { onListen } = world.rpc;
-    world.rpc.onListen = (server) => {
-      onListen?.(server);
-      const roles = [NodeRole.NODE_ROLE_MANAGER];
-      const handlers = {
-        findPaths: unary(async () => PathList.fromPartial({})),
-        keepImages: unary(async () => ({ missing: [] })),
-      };
-      server.add(NodeStacksService, handlers, { findPaths: roles, keepImages: roles });
-    };
+    allowDeployments(world);
     programs = new Programs(world, table);
     await world.setUp();
   }
 
-  async function creel(line: string): Promise<{ status: number; output: string }> {
-    const [noun, verb, ...args] = line.split(/ +/);
-    const lines: string[] = [];
-    const status = runCommand(
-      world,
-      world.machines[0]!,
-      COMMANDS[`${noun} ${verb}`]!,
-      args,
-      surroundings,
-      lines,
-    ).then(
-      () => 0,
-      (error) => {
-        if (!(error instanceof Exit)) throw error;
-        lines.push(error.message);
-        return 1;
-      },
-    );
-    return {
-      status:
-        (await world.waitFor(status, 3_600_000)) ??
-        assert.fail(world.failure ?? `the command did not end:\n${lines.join("\n")}`),
-      output: lines.join("\n"),
-    };
-  }
+  const creel = (line: string) => runRelease(world, line);
 
   async function expect(release: Omit<Release, "old">, line: string): Promise<void> {
     const { runs = { web: "new" }, seconds = [0, Infinity], says = /^/, staysOpen } = release;

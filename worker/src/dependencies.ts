@@ -134,4 +134,5 @@ export interface HttpProxy {
 }
 
 /** How recently a container's clients were active, and how long they have waited for responses. */
-export type ClientActivity = Pick<ListeningReply, "quietMillis" | "unansweredMillis" | "acceptsNothing">;
+export type ClientActivity = Pick<ListeningReply, "quietMillis" | "unansweredMillis" | "acceptsNothing"> &
+  Partial<Pick<ListeningReply, "connections">>;

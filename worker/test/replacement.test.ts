@@ -102,6 +102,65 @@ describe("the stop signal", () => {
       assert.equal(await set("t", 600, { desiredState: SHUTDOWN }), SHUTDOWN);
     });
 
+  /** One connection, which has last carried data at these times since the drain began, and never stops by itself. */
+  const flow = (ms: number, sentAt: number, receivedAt: number, hasBacklog = false): ClientActivity => ({
+    quietMillis: ms - Math.max(sentAt, receivedAt),
+    unansweredMillis: receivedAt > sentAt ? [ms - receivedAt] : [],
+    connections: [
+      {
+        id: 1,
+        segmentsSent: 1e6 + sentAt,
+        segmentsReceived: 1e6 + receivedAt,
+        millisSinceSent: ms - sentAt,
+        millisSinceReceived: ms - receivedAt,
+        hasBacklog,
+      },
+    ],
+  });
+  const closed: ClientActivity = { unansweredMillis: [] };
+  const download = (ms: number) => flow(ms, ms, -2_000);
+  const transfers: [string, (ms: number) => ClientActivity, redundant: number, last: number][] = [
+    ["a download of 20 s", (ms) => (ms < 20_000 ? download(ms) : closed), 20_000, 3_500],
+    ["an endless download", download, 30_500, 3_500],
+    ["a download whose connection stays open", (ms) => flow(ms, Math.min(ms, 8_000), -2_000), 13_000, 3_500],
+    [
+      "a download by a slow client",
+      (ms) => (ms < 20_000 ? flow(ms, -4_000, -9_000, true) : closed),
+      20_000,
+      500,
+    ],
+    [
+      "an upload that is answered after 20 s",
+      (ms) => flow(ms, ms < 20_000 ? -2_000 : ms, Math.min(ms, 18_000)),
+      20_000,
+      3_500,
+    ],
+    ["a busy pool", (ms) => flow(ms, ms, ms), 3_500, 3_500],
+    ["an idle pool", (ms) => flow(ms, -2_000, -2_001), 500, 500],
+    ["one response during the drain", (ms) => flow(ms, ms < 2_000 ? -9_000 : 2_000, 0), 3_000, 3_000],
+    [
+      "a download that begins during the drain",
+      (ms) => (ms < 1_000 ? flow(ms, 0, -1) : flow(ms, ms, 1_000)),
+      3_500,
+      3_500,
+    ],
+  ];
+  for (const [what, activity, redundant, last] of transfers)
+    it(`comes after ${redundant} ms with ${what}, or ${last} ms for the last replica`, async () => {
+      for (const [isRedundant, delay] of [
+        [true, redundant],
+        [false, last],
+      ] as const) {
+        const { engine, clock, set } = worker();
+        const spec = { container: { image: "app:1", stopGracePeriod: 30_000 } };
+        await set("t", 1_000, { spec });
+        engine.clientActivity = async () => activity(clock.now() - 1_000);
+        const stop = { spec, desiredState: SHUTDOWN, isRedundant };
+        assert.equal(await set("t", delay - 200, stop), RUNNING);
+        assert.equal(await set("t", 600, stop), SHUTDOWN);
+      }
+    });
+
   const container = (more: object) => ({ spec: { container: { image: "app:1", ...more } } });
   const outOfRotation = { stoppedBy: { wasOutOfRotation: true } };
   const noSockets = { unansweredMillis: [], acceptsNothing: true };
@@ -165,13 +224,19 @@ describe("a container that has never been healthy", () => {
       assert.equal(await after(4_000), FAILED);
     });
 
-  it("is stopped as usual once it has been healthy", async () => {
+  it("is stopped once it has been healthy, unless it is spared", async () => {
     const { engine, after } = await unhealthy({ isCompose: true });
     assert.equal(await after(60_000), STARTING);
     engine.health("c-1", "healthy");
     assert.equal(await after(1_000), RUNNING);
     engine.health("c-1", "unhealthy");
     assert.equal(await after(2_000), FAILED);
+  });
+
+  it("gets its ten minutes even if it is spared", async () => {
+    const { after } = await unhealthy({ isCompose: true, isSpared: true });
+    assert.equal(await after(597_000), STARTING);
+    assert.equal(await after(4_000), FAILED);
   });
 });
 

@@ -96,7 +96,12 @@ async function describe(
   const serves = task.status && acceptsTraffic({ ...task.status, desiredState: task.desiredState });
   const stopped = task.status?.listeners?.stopped ?? [];
   const lost = stopped.length > 0 ? `, has stopped listening on port ${stopped.join(", ")}` : "";
-  const state = serves ? lost : ", gets no new connections: it is starting, stopping or unhealthy";
+  const isUnhealthy =
+    task.status && acceptsTraffic({ ...task.status, err: "", desiredState: task.desiredState });
+  const otherwise = isUnhealthy
+    ? ", is unhealthy: gets no new connections while a replica is healthy"
+    : ", gets no new connections: it is starting or stopping";
+  const state = serves ? lost : otherwise;
   let found: TaskInterface | undefined;
   let counted = "no interface yet";
   try {

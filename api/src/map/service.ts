@@ -94,7 +94,7 @@ export function toServiceStatus(
   const current = tasks.filter((task) => task.jobIteration === iteration);
   const stateOf = (task: Task) => task.status?.state;
   const running = current.filter(
-    (task) => stateOf(task) === TaskState.TASK_STATE_RUNNING && isReady(task.nodeId),
+    (task) => stateOf(task) === TaskState.TASK_STATE_RUNNING && !task.status?.err && isReady(task.nodeId),
   );
   const completed = service.jobStatus
     ? current.filter((task) => stateOf(task) === TaskState.TASK_STATE_COMPLETE)

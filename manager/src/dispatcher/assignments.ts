@@ -6,8 +6,16 @@ import { isTemplate } from "@creel/shared/policy";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
 import { isComposeService } from "../state/feature-state/compose-services.ts";
+import { isSpared } from "../state/feature-state/mod.ts";
 import { dataVolumes, isNeeded, leasesOn } from "../state/locations/mod.ts";
-import { awaitsPorts, isFinished, isLive, type StoreView, type TaskRecord } from "../state/store/mod.ts";
+import {
+  acceptsTraffic,
+  awaitsPorts,
+  isFinished,
+  isLive,
+  type StoreView,
+  type TaskRecord,
+} from "../state/store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { encodedSize, PageSize } from "./page-size.ts";
 import { primariesOf } from "./primaries.ts";
@@ -23,6 +31,7 @@ interface SentTask {
   /** Whether the task is wanted and has not ended. */
   live: boolean;
   awaitsPorts: boolean;
+  isSpared: boolean;
 }
 
 const NO_NETWORKS: TaskRecord["taskNetworks"] = [];
@@ -40,6 +49,7 @@ export class AssignmentTracker {
   #full = true;
   #sequence = 0;
   readonly #changed = new Set<string>();
+  readonly #toReassess = new Set<string>();
   readonly #tasks = new Map<string, SentTask>();
   /** The desired state of each task whose last change is not sent yet. */
   readonly #unsent = new Map<string, TaskState>();
@@ -81,6 +91,11 @@ export class AssignmentTracker {
     if (!this.#full) this.#changed.add(taskId);
   }
 
+  /** Whether the task is spared may have changed. Unlike `touch`, this does not release a stop or start that is held back. */
+  reassess(taskId: string): void {
+    this.#toReassess.add(taskId);
+  }
+
   /** The endpoint tables were rebuilt with new version numbers: send them completely. */
   resetEndpoints(): void {
     this.#endpoints.clear();
@@ -102,6 +117,8 @@ export class AssignmentTracker {
       for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
     for (const id of this.#changed) this.#diffTask(view, id, message);
     this.#changed.clear();
+    for (const id of this.#toReassess) this.#diffSpared(view, id);
+    this.#toReassess.clear();
     this.#addTasks(view, message);
     Object.assign(message, this.data.next(this.#needed.specs.keys(), view, this.page));
     const networks = networksFor(this.nodeId, this.#needed.networks.keys(), view);
@@ -136,6 +153,7 @@ export class AssignmentTracker {
       taskNetworks: isFinished(task) ? NO_NETWORKS : task.taskNetworks,
       live: isLive(task),
       awaitsPorts: awaitsPorts(task),
+      isSpared: sent?.isSpared ?? false,
     };
     this.#adjustRefCounts(current, 1);
     if (sent) this.#adjustRefCounts(sent, -1);
@@ -143,6 +161,12 @@ export class AssignmentTracker {
     // the leader may have marked it as running with outdated listeners, which the node then reports again
     const isReleased = sent?.awaitsPorts && !current.awaitsPorts;
     if (sent?.desired !== current.desired || isReleased) this.#unsent.set(id, current.desired);
+  }
+
+  #diffSpared(view: StoreView, id: string): void {
+    const [task, sent] = [view.record(id), this.#tasks.get(id)];
+    if (task && sent && isLive(task) && sent.isSpared !== isSpared(view, task))
+      this.#unsent.set(id, sent.desired);
   }
 
   /** Adds the changed tasks that fit the message: the smallest, so that they do not wait for large ones. */
@@ -163,6 +187,8 @@ export class AssignmentTracker {
     );
     for (const { task, desired } of fitting.length < unsent.length ? fitting : unsent) {
       this.#unsent.delete(task.id);
+      const sent = this.#tasks.get(task.id);
+      if (sent) sent.isSpared = isSpared(view, task);
       addTask(message, task, desired, view);
     }
     if (message.full) message.laterTasks = [...this.#unsent.keys()];
@@ -236,6 +262,8 @@ function addTask(
   sent.nodeLabels = nodeLabelsFor(task, view);
   (sent as { spec?: unknown }).spec = undefined;
   if (isComposeService(view, view.service(task.serviceId))) sent.isCompose = true;
+  if (isSpared(view, task)) sent.isSpared = true;
+  if (desired > TaskState.TASK_STATE_RUNNING && isRedundant(view, task)) sent.isRedundant = true;
   const source = containerSource(view, task);
   if (source?.nodeId === task.nodeId) sent.reuseContainer = source.containerId;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
@@ -246,6 +274,15 @@ function addTask(
     if (copy && isNeeded(view, name, copy)) sent.volumes[name] = copy.createdAt;
   }
   setTasks.push(sent);
+}
+
+const servingServices = new WeakMap<StoreView, Map<string, boolean>>();
+
+/** Whether another replica serves in place of a task that stops. Members cannot stand in for each other. */
+function isRedundant(view: StoreView, task: TaskRecord): boolean {
+  if (task.spec.members || isFinished(task)) return false;
+  const known = servingServices.getOrInsertComputed(view, () => new Map());
+  return known.getOrInsertComputed(task.serviceId, (id) => view.recordsOfService(id).some(acceptsTraffic));
 }
 
 /** Whether the task belongs to its node: from assignment until removal. */

@@ -19,6 +19,7 @@ import type { CoreContext } from "../cluster/context.ts";
 import { peerHost } from "../cluster/grpc/addresses.ts";
 import { errorStatus, unaryMethod } from "../cluster/grpc/unary-method.ts";
 import { effectiveRole } from "../cluster/membership/roles.ts";
+import { servicesToReassess } from "../state/feature-state/mod.ts";
 import { Batcher } from "../state/replica/batcher.ts";
 import type { Replica } from "../state/replica/replica.ts";
 import {
@@ -27,6 +28,7 @@ import {
   fullChange,
   hasChangesOf,
   isFinished,
+  isLive,
   type StoreView,
   type TaskRecord,
 } from "../state/store/mod.ts";
@@ -167,6 +169,7 @@ export class Dispatcher {
       if (before?.manager?.addr !== after?.manager?.addr) affectsAllNodes = true;
     }
     this.#onTasksChanged(changes.tasks, view);
+    this.#reassessTasks(changes, view);
     if (affectsAllNodes || tables.size > 0) {
       for (const session of this.#sessions.values()) {
         if (affectsAllNodes || [...tables].some((id) => session.tracker.hasNetwork(id)))
@@ -204,6 +207,17 @@ export class Dispatcher {
       if (after && isAboutToStart(after) && this.#draining.holdSuccessor(after)) continue;
       if (before) this.#markChanged(before.nodeId, id);
       if (after && after.nodeId !== before?.nodeId) this.#markChanged(after.nodeId, id);
+    }
+  }
+
+  #reassessTasks(changes: ChangeSet, view: StoreView): void {
+    const tasks = servicesToReassess(view, changes).flatMap(({ id }) => view.recordsOfService(id));
+    // a task that another version adopts changes without its service
+    for (const { before, after } of changes.tasks.values())
+      if (before && after && before.group !== after.group) tasks.push(after);
+    for (const { id, nodeId } of tasks.filter(isLive)) {
+      this.#sessions.get(nodeId)?.tracker.reassess(id);
+      this.#markChanged(nodeId);
     }
   }
 

@@ -17,7 +17,7 @@ import { defaultHostname, specWithHostname } from "../orchestration/loops/identi
 import { usesAddresses } from "../orchestration/loops/kept-addresses.ts";
 import { affectedLostTasks, candidateTasks, lostTaskVerdict } from "../orchestration/loops/lost-tasks.ts";
 import { isComposeService } from "../state/feature-state/compose-services.ts";
-import { replannedServices } from "../state/feature-state/mod.ts";
+import { isUnhealthy, replannedServices } from "../state/feature-state/mod.ts";
 import { type Cohort, ServiceBackends, tasksOf } from "../state/serving/backends.ts";
 import { hasMemberCheck, hasMembers } from "../state/serving/members.ts";
 import {
@@ -306,6 +306,7 @@ export class Endpoints {
 function affectsBalancers({ before, after }: Change<TaskRecord>, view: StoreView): boolean {
   if (!before || !after) return true;
   if (acceptsTraffic(before) !== acceptsTraffic(after) || before.listeners !== after.listeners) return true;
+  if (isUnhealthy(before) || isUnhealthy(after)) return true;
   // it was adopted by another version, with that one's ports
   if (before.group !== after.group && acceptsTraffic(after)) return true;
   const service = view.service(after.serviceId);

@@ -4,6 +4,7 @@ import { awaitedPorts } from "../orchestration/loops/awaited-ports/awaited-ports
 import { caRotation } from "../orchestration/loops/ca-rotation/ca-rotation.ts";
 import { clusterVersion } from "../orchestration/loops/cluster-version.ts";
 import { global } from "../orchestration/loops/global/global.ts";
+import { health } from "../orchestration/loops/health/health.ts";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { hostNames } from "../orchestration/loops/identity/host-names.ts";
 import { jobs } from "../orchestration/loops/jobs/jobs.ts";
@@ -30,6 +31,7 @@ export function allLoops(features: Features, { isDryRun = false } = {}): NamedLo
     { name: "nodes", run: nodes() },
     { name: "returns", run: returns },
     { name: "restart", run: restart },
+    ...(isDryRun ? [] : [{ name: "health", run: health }]),
     { name: "readiness", run: readiness() },
     { name: "updater", run: updater },
     { name: "rebalance", run: rebalance },

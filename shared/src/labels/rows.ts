@@ -208,6 +208,12 @@ export const OTHER_LABELS = {
       "How long one task of the [old version](../deploy/zero-downtime.md#keep-serving-old-assets) stays after a deployment, to serve the assets of open pages, such as `1h`.",
     default: "`0`",
   },
+  "creel.health.restart": {
+    value: boolean,
+    meaning:
+      "`false`: in a stack of `creel up`, a task that becomes [unhealthy](service-lifecycle.md#unhealthy-tasks) is not restarted, as in Compose.",
+    default: "`true`",
+  },
   "creel.dns.starting": {
     value: boolean,
     meaning: "`true`: `tasks.NAME` also resolves to tasks that are not healthy yet, for peer discovery.",

@@ -55,6 +55,8 @@ interface SpecPolicy extends RecoveryPolicy {
   checkPath: string | undefined;
   /** `tasks.NAME` also resolves to tasks that are starting. */
   resolvesStartingTasks: boolean;
+  /** The leader restarts a spared task that stays unhealthy. */
+  restartsUnhealthy: boolean;
   /** The other stacks whose routes may call the service. */
   sharedWith: string[];
 
@@ -182,6 +184,7 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     isPeriodic: checks.length === 0 && restartConditionOf(spec) === "any" && restartDelay >= PERIODIC_MS,
     checkPath,
     resolvesStartingTasks: settings.get("creel.dns.starting") ?? false,
+    restartsUnhealthy: settings.get("creel.health.restart") ?? true,
     sharedWith: sharedWith(settings),
     schedule: settings.resolve("schedule", () => resolveSchedule(settings, spec)),
     wantsSchedule: settings.has("creel.schedule"),
@@ -214,6 +217,7 @@ function reportUnused(settings: Settings, spec: PolicySpec, policy: SpecPolicy):
   if (routes.length === 0) settings.unused("creel.keep-old", "has no route");
   else if (updates.order === "stop-first")
     settings.unused("creel.keep-old", `cannot run two versions (${updates.reason})`);
+  if (policy.members) settings.unused("creel.health.restart", "has members");
   if (checkPath && checks.length === 0) settings.unused("creel.check", "has no route or published TCP port");
   if ((settings.get("creel.role") === "job") !== hasJobMode(spec))
     settings.unused("creel.role", hasJobMode(spec) ? "runs as a job" : "was created without a job mode");

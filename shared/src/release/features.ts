@@ -1,4 +1,5 @@
 import type { Cluster, Node, ServiceSpec } from "../gen/creel/cluster/v1/objects.ts";
+import { policyOf } from "../policy/policy.ts";
 import { usesNodeLabels } from "../template/task-template.ts";
 import { OLDEST_PEER } from "./version.ts";
 
@@ -43,11 +44,18 @@ export const LATER_VOLUMES: Feature = { what: "keeping later volumes", level: 7 
 /** Records of data that is unrelated to its latest backup. An older leader would remove them. */
 export const UNKNOWN_ORIGINS: Feature = { what: "reporting data of unknown origin", level: 7 };
 
+/** `Task.is_spared`. An older node stops every unhealthy task, and an older leader would never restart a spared one. */
+export const SPARED_TASKS: Feature = {
+  what: "keeping unhealthy tasks running",
+  level: 7,
+  service: (spec) => !policyOf(spec).restartsUnhealthy,
+};
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.
  */
-const SERVICE_FEATURES: readonly Feature[] = [NODE_LABEL_TEMPLATES];
+const SERVICE_FEATURES: readonly Feature[] = [NODE_LABEL_TEMPLATES, SPARED_TASKS];
 
 /** The part of the store that has the cluster's version. */
 export interface VersionedCluster {

@@ -3,6 +3,7 @@ import { elapsed, type Millis, sleep } from "@creel/shared";
 import type { Task, TaskListeners } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClientActivity } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
+import { Transfers } from "./transfers.ts";
 
 /** The least time between the removal of a server from all load balancers and its stop signal. */
 const DRAIN_MS = 500;
@@ -15,6 +16,7 @@ const NEW_REQUESTS_MS = 3_000;
 const MAX_RESPONSE_WAIT_MS = 10_000;
 
 function isBusy({ quietMillis = IDLE_MS, unansweredMillis }: ClientActivity, waited: Millis): boolean {
+  if (waited >= MAX_RESPONSE_WAIT_MS) return false;
   if (quietMillis < IDLE_MS && waited < NEW_REQUESTS_MS) return true;
   return unansweredMillis.some((age) => age < MAX_RESPONSE_WAIT_MS && waited - age < NEW_REQUESTS_MS);
 }
@@ -40,22 +42,25 @@ function mayForward({ spec: { container } }: Task): boolean {
   return container.privileged || container.capAdd.some((name) => /^(CAP_)?(NET_ADMIN|ALL)$/i.test(name));
 }
 
-/** Resolves when a draining container has finished its requests in flight, or after `limit`. */
+/**
+ * Resolves when a draining container has finished its requests in flight, or after `limit`. Long transfers count only while another
+ * replica serves, since they would otherwise prolong an outage.
+ */
 export async function awaitRequests(
   { engine, clock }: RunnerEnvironment,
   containerId: string,
+  { isRedundant }: Task,
   limit: Millis,
 ): Promise<void> {
+  const transfers = isRedundant ? new Transfers() : undefined;
   const start = elapsed(clock);
   // each poll counts in full, even if its timer fires early
-  for (
-    let waited = 0;
-    waited < Math.min(limit, MAX_RESPONSE_WAIT_MS);
-    waited = Math.max(waited + POLL_MS, elapsed(clock) - start)
-  ) {
+  for (let waited = 0; waited < limit; waited = Math.max(waited + POLL_MS, elapsed(clock) - start)) {
     // an error must not keep the task from stopping
     const activity = await engine.clientActivity?.(containerId).catch(() => undefined);
-    if (!activity || !isBusy(activity, waited)) return;
+    if (!activity) return;
+    const isTransferring = transfers?.observe(activity.connections ?? [], waited);
+    if (!isTransferring && !isBusy(activity, waited)) return;
     await sleep(clock, POLL_MS);
   }
 }

@@ -34,10 +34,17 @@ const NEIGHBOUR_ENDED: TaskFailure = {
   text: "the task whose namespaces it shares has ended",
 };
 
+const unhealthyFailure = (log: ContainerState["healthLog"]): TaskFailure => ({
+  code: TaskError.TASK_ERROR_UNHEALTHY,
+  text: unhealthyText(log.at(-1)),
+});
+
 /** The part of the task runner that {@link Supervision} uses. */
 export interface Runner {
   task(): Task;
   state(): TaskState;
+  /** Whether its last status has an error. */
+  hasError(): boolean;
   isUnwanted(): boolean;
   isEnding(): boolean;
   readonly hadEnded: boolean;
@@ -115,19 +122,20 @@ export class Supervision {
     if (!this.#runner.isEnding()) this.#stopping ??= this.#stop(NEIGHBOUR_ENDED);
   }
 
-  /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
+  /** Reports the task as RUNNING once its container is ready, and then its health. Stops an unhealthy task unless it is spared. */
   async #checkContainer(): Promise<void> {
     const container = await this.#inspect();
     if (container?.state?.status !== "running") return;
     const { state } = container;
     this.#runner.onPid(state.pid);
-    if (state.health === "unhealthy") {
-      const mayBeStarting =
-        this.#runner.task().isCompose && this.#runner.state() < TaskState.TASK_STATE_RUNNING;
+    const isRunning = this.#runner.state() === TaskState.TASK_STATE_RUNNING;
+    if (isRunning && (state.health !== "unhealthy" || this.#runner.task().isSpared)) {
+      this.#runner.listeners.follow(container);
+      if (!this.#stopping) this.#reportHealth(state);
+    } else if (state.health === "unhealthy") {
+      const mayBeStarting = this.#runner.task().isCompose && !isRunning;
       if (mayBeStarting && !this.#isStartOverdue) await this.#awaitFirstHealth(container);
       else this.#stopping ??= this.#stopUnhealthy(state);
-    } else if (this.#runner.state() === TaskState.TASK_STATE_RUNNING) {
-      this.#runner.listeners.follow(container);
     } else if (this.#hooksHaveRun()) {
       if (state.health === "starting") this.#reportFailingCheck(state);
       else if (await this.#runner.readiness.isReady(this.#runner.task(), container)) {
@@ -135,6 +143,14 @@ export class Supervision {
         this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
       }
     }
+  }
+
+  /** Reports only changes, since the output of a failing check may differ each time. */
+  #reportHealth({ health, healthLog }: ContainerState): void {
+    if (health === "healthy" && this.#runner.hasError())
+      this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
+    else if (health === "unhealthy" && !this.#runner.hasError())
+      this.#runner.report(TaskState.TASK_STATE_RUNNING, "unhealthy", unhealthyFailure(healthLog));
   }
 
   /** Compose does not stop an unhealthy container, so a crash recovery or an import may outlast the retries of its check. */
@@ -195,7 +211,7 @@ export class Supervision {
 
   /** Reports the task as unhealthy first, which removes it from all load balancers. */
   #stopUnhealthy({ healthLog }: ContainerState): Promise<void> {
-    const taskFailure = { code: TaskError.TASK_ERROR_UNHEALTHY, text: unhealthyText(healthLog.at(-1)) };
+    const taskFailure = unhealthyFailure(healthLog);
     if (this.#runner.state() === TaskState.TASK_STATE_RUNNING)
       this.#runner.report(this.#runner.state(), "unhealthy", taskFailure);
     return this.#stop(taskFailure);
@@ -216,7 +232,7 @@ export class Supervision {
         this.#runner.task(),
         this.#runner.listeners.current,
       );
-      await awaitRequests(this.#env, this.#containerId, grace() * 1000);
+      await awaitRequests(this.#env, this.#containerId, this.#runner.task(), grace() * 1000);
     }
     if (drained) await drained;
     const hooks = this.#runner.task().spec?.container?.runOptions?.preStop ?? [];

@@ -114,8 +114,9 @@ export class TaskRunner {
     this.#task = task;
     if (this.#isUnwanted) this.#unwanted.abort(UNWANTED);
     // Managers that were restored from a backup have forgotten reports which they had acknowledged.
-    const isForgotten =
-      (task.status?.state ?? 0) < this.#state || task.status?.checkExit !== this.#status?.checkExit;
+    const { state = 0, checkExit, err } = task.status ?? {};
+    const hasOtherHealth = state === TaskState.TASK_STATE_RUNNING && err !== this.#status?.err;
+    const isForgotten = state < this.#state || checkExit !== this.#status?.checkExit || hasOtherHealth;
     if (this.#status && isForgotten) this.#env.report(task.id, this.#status);
     // such managers may also have outdated listeners
     else if (!isDeepStrictEqual(task.status?.listeners, this.#status?.listeners)) this.#reportListeners();
@@ -235,6 +236,7 @@ export class TaskRunner {
     const supervision = new Supervision(this.#env, this.#containerId, {
       task: () => this.#task,
       state: () => this.#state,
+      hasError: () => Boolean(this.#status?.err),
       isUnwanted: () => this.#isUnwanted,
       isEnding: () => this.#ending,
       hadEnded: this.hadEnded,

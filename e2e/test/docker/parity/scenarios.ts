@@ -6,7 +6,7 @@ import { BASE, shopFiles } from "./project.ts";
 import type { Side } from "./sides.ts";
 
 /** How long to wait for something that one of the engines never does. */
-const PATIENCE_MS = 90_000;
+const PATIENCE_MS = 150_000;
 const CRASH = "touch /dev/shm/crash";
 
 /** The quick part of {@link lifecycle}. */

@@ -10,17 +10,10 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
-import {
-  creationText,
-  failureText,
-  newCause,
-  nodeName,
-  stopText,
-  taskName,
-  terminationText,
-} from "./format.ts";
+import { creationText, newCause, nodeName, stopText, taskName, terminationText } from "./format.ts";
 import { unavailableText, unplacedText } from "./placement.ts";
 import { currentPortFailures } from "./ports.ts";
+import { unhealthyCause } from "./unhealthy.ts";
 
 /** Earlier tasks of the slot that are explained too. */
 const MAX_PREDECESSORS = 20;
@@ -61,7 +54,7 @@ export function presentCauses(view: StoreView, task: TaskRecord, now: Millis, ca
   if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task)];
   switch (task.state) {
     case TaskState.TASK_STATE_RUNNING:
-      if (task.err !== "") return [newCause("unhealthy", at, `${failureText(task.err)} on ${on}`)];
+      if (task.err !== "") return [unhealthyCause(view, task, now)];
       return [newCause("running", task.runningSince || at, `runs on ${on}`)];
     case TaskState.TASK_STATE_STARTING:
       return [newCause("starting", at, startingText(task, on))];
@@ -150,7 +143,7 @@ function stateText(view: StoreView, task: TaskRecord): string {
   const on = task.nodeId === "" ? "" : ` on ${nodeName(view, task.nodeId)}`;
   if (isFinished(task)) return terminationText(view, task);
   if (!isWanted(task)) return `is being stopped${on}`;
-  if (task.state === TaskState.TASK_STATE_RUNNING) return `runs${on}`;
+  if (task.state === TaskState.TASK_STATE_RUNNING) return `${task.err === "" ? "runs" : "is unhealthy"}${on}`;
   if (task.state <= TaskState.TASK_STATE_PENDING) return "is pending: it has no node yet";
   return task.desiredState === TaskState.TASK_STATE_READY
     ? `is waiting to start${on}`

@@ -28,6 +28,7 @@ import {
 import type { ReplicaStatus } from "../causes/replicas.ts";
 import { START_GRACE_MS } from "../causes/shortfall.ts";
 import { findUnavailableImage } from "../causes/unavailable-image.ts";
+import { unhealthySuffix } from "../causes/unhealthy.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
 import { whyService } from "../why/service.ts";
 import { nodeDownId } from "./nodes.ts";
@@ -145,7 +146,7 @@ function replicaProblem(
 ): DetectedProblem | undefined {
   if (!shortfall) return undefined;
   const Subject = serviceSubject(service);
-  const count = `${running} of ${plural(desired, "task")} running`;
+  const count = `${running} of ${plural(desired, "task")} running${unhealthySuffix(context.view, service)}`;
   const common = {
     ID: `service/${service.id}`,
     Subject,

@@ -23,6 +23,7 @@ import type { DiagnosticContext } from "../causes/problem.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { crashLogOf, pastCauses, presentCauses, type WhyCache } from "../causes/task.ts";
 import { findUnavailableImage } from "../causes/unavailable-image.ts";
+import { unhealthySuffix } from "../causes/unhealthy.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 
 const TASKS_NAMED = 3;
@@ -146,5 +147,5 @@ function summary(view: StoreView, service: Service, { replicas }: Verdict): stri
   if (service.stopped) return `${name}: stopped; start it with creel compose start`;
   if (isStablyAsleep(view, service)) return `${name}: asleep`;
   const notServing = currentPortFailures(view, service).length;
-  return `${name}: ${running} of ${plural(wanted, "task")} running${notServing > 0 ? `, ${notServing} not serving` : ""}`;
+  return `${name}: ${running} of ${plural(wanted, "task")} running${unhealthySuffix(view, service)}${notServing > 0 ? `, ${notServing} not serving` : ""}`;
 }

@@ -4,6 +4,7 @@ import { nodeName } from "../../diagnostics/causes/format.ts";
 import { verdictOf } from "../../diagnostics/causes/verdict.ts";
 import { heldUntil } from "../../orchestration/loops/connection-holds.ts";
 import { backendTasks } from "../../orchestration/loops/lost-tasks.ts";
+import { isUnhealthy } from "../../state/feature-state/mod.ts";
 import { nodeCondition } from "../../state/node-condition.ts";
 import { acceptsTraffic, type StoreView } from "../../state/store/mod.ts";
 import { calleeOf } from "./callees.ts";
@@ -40,12 +41,13 @@ export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteF
   if (!view.recordsOfService(service.id).some(acceptsTraffic)) {
     const { shortfall, replicas } = verdictOf(view, service, now);
     if (replicas.desired === 0) return undefined;
-    const fallback = backendTasks(view, service).find(
-      ({ nodeId }) => nodeCondition(view, nodeId) === "reachable",
-    );
+    const backends = backendTasks(view, service);
+    const fallback = backends.find(({ nodeId }) => nodeCondition(view, nodeId) === "reachable");
     const summary = fallback
       ? `may be down: its requests go to ${nodeName(view, fallback.nodeId)}, which no longer reports the health of ${name}`
-      : `is down: no task of ${name} is ready`;
+      : backends.some(isUnhealthy)
+        ? `may be down: its requests go to unhealthy tasks of ${name}`
+        : `is down: no task of ${name} is ready`;
     const failure = { code: "no-task", summary, detail: "" } as const;
     const until = heldUntil(view, service);
     if (until !== undefined) return now < until ? undefined : { ...failure, since: until, isOverdue: true };

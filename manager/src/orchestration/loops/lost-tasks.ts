@@ -5,7 +5,7 @@ import { append } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { areRelated } from "@creel/shared/policy";
-import { addressedTasks, servingTasks } from "../../state/feature-state/mod.ts";
+import { addressedTasks, servingTasks, unhealthyBackends } from "../../state/feature-state/mod.ts";
 import { isFenced } from "../../state/locations/mod.ts";
 import { mayStillServe, nodeCondition } from "../../state/node-condition.ts";
 import { ServiceBackends, tasksOf } from "../../state/serving/backends.ts";
@@ -106,7 +106,12 @@ export function candidateTasks(view: StoreView, service: Service): TaskRecord[] 
     !!missingPorts(view, service, task)?.isPartial;
   const partial = servingTasks(view, service, servesSome);
   if (partial.length > 0) return partial;
-  return servingTasks(view, service, (task) => isLost(task) && lostTaskVerdict(view, task) === "fallback");
+  const lost = servingTasks(
+    view,
+    service,
+    (task) => isLost(task) && lostTaskVerdict(view, task) === "fallback",
+  );
+  return lost.length > 0 ? lost : unhealthyBackends(view, service);
 }
 
 /** The tasks that get a service's traffic on all of its ports. */

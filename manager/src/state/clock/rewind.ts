@@ -9,6 +9,7 @@ import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
+import { HEALTH_RECORDS } from "@creel/shared/kinds/health";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
@@ -31,6 +32,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [SITE_WATCHES, ["passedAt"], []],
   [CLOSED_PORTS, ["since"], []],
   [SITE_FAILURES, ["since"], []],
+  [HEALTH_RECORDS, ["since", "changedAt", "restartedAt"], []],
   [SLEEPS, ["since"], ["retryAt"]],
   [NODE_PROBLEMS, ["since"], []],
   [NODE_PAUSES, [], ["until"]],

@@ -14,6 +14,7 @@ export {
   sleepsEndedBy,
   wantedReplicas,
 } from "./sleep-state.ts";
+export { isSpared, isUnhealthy, servicesToReassess, unhealthyBackends } from "./unhealthy-tasks.ts";
 export {
   addressedTasks,
   hasUntriedVersion,

@@ -2,6 +2,7 @@
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { HEALTH_RECORDS } from "@creel/shared/kinds/health";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
 import { hasMemberCheck, passingMembers } from "../serving/members.ts";
 import {
@@ -40,10 +41,12 @@ export function hasUntriedVersion(view: StoreView, service: Service): boolean {
   return (sleepOf(view, service.id) ?? service).specVersion !== service.specVersion;
 }
 
-/** The ids of the services whose plans may have changed. */
+/** The ids of the services whose plans, or whose restarts of unhealthy tasks, may have changed. */
 export function replannedServices(changes: ChangeSet): string[] {
-  const rollouts = changesOf(ROLLOUTS, changes).map(({ before, after }) => after ?? before);
-  return [...rollouts, ...sleepChanges(changes)].map(({ id }) => id);
+  const records = [...changesOf(ROLLOUTS, changes), ...changesOf(HEALTH_RECORDS, changes)].map(
+    ({ before, after }) => after ?? before,
+  );
+  return [...records, ...sleepChanges(changes)].map(({ id }) => id);
 }
 
 /** Whether the task was stopped for a sleep, or before it. */

@@ -17,7 +17,7 @@ export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = 
   "member-address": "which members the service's address points to, or why it points to none",
   preparing: "the node is preparing the task",
   starting: "the task is starting, or its health check has not passed yet",
-  unhealthy: "the last output of the health check",
+  unhealthy: "the output of the failed health check, and whether the task gets traffic and will be restarted",
   "not-listening": "a port that a running task does not serve, and where it listens instead",
   problem: "a problem that `creel status` lists for the object or its routes",
   risk: "a risk that `creel status` lists for it",

@@ -54,7 +54,7 @@ export const SERVICE_NOTES: Record<string, Note> = {
   gpus: DEVICES,
   "gpus.options": DEVICE_OPTIONS,
   healthcheck:
-    "A task gets requests only once it is healthy, and is [restarted](service-policy.md#restarts) when it becomes unhealthy.",
+    "A task gets requests only once it is healthy, and is [restarted](service-lifecycle.md#unhealthy-tasks) if it stays unhealthy.",
   ipc: SHARES,
   labels: "The labels of the containers. Most of [Creel's labels](labels.md) work here too.",
   links: LINKS,
