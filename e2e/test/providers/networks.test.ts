@@ -79,6 +79,34 @@ describe("servers with only public addresses", function () {
   });
 });
 
+describe("a server with a public address that joins by hand [long]", function () {
+  this.timeout(900_000);
+  const cloud = useCloud(2);
+
+  it("turns encryption on in a cluster that began on a private address", async () => {
+    for (const node of NODES) cloud().addPublic(node);
+    await onNode1(cloud(), `swarm init --advertise-addr ${cloud().lab.node("node1").address}`);
+    await onNode1(cloud(), "node set-address pub");
+    const isEncrypted = async () =>
+      /"Encrypted": true/.test(await onNode1(cloud(), "network inspect ingress"));
+    assert.equal(await isEncrypted(), false);
+    const token = await onNode1(cloud(), "swarm join-token -q worker");
+    const manager = `${publicAddress("node1")}:2377`;
+    await creel(cloud().lab, "node2").ok(
+      "swarm",
+      "join",
+      "--token",
+      token,
+      "--advertise-addr",
+      "pub",
+      manager,
+    );
+    await deploy(cloud());
+    assert.equal(await isEncrypted(), true);
+    assert.deepEqual(await readableWays(cloud()), []);
+  });
+});
+
 describe("servers with a public /32 and a private network [long]", function () {
   this.timeout(900_000);
   const cloud = useCloud(2);

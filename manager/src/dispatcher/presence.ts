@@ -20,6 +20,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../state/store/mod.ts";
+import { encryptionAtJoin } from "./join-encryption.ts";
 import { GRACE_PERIODS, Liveness } from "./liveness.ts";
 
 /** A leader that loses most nodes at once waits this many extra heartbeat periods before marking them down. */
@@ -100,7 +101,11 @@ export class Presence {
 
   /** The node has begun a session from `addr`; resolves once that is committed. */
   async register(nodeId: string, addr: string, hello: Hello): Promise<void> {
-    const view = this.#options.replica.view();
+    const { replica, batcher } = this.#options;
+    const encryption = encryptionAtJoin(replica.view(), nodeId, hello);
+    // before the node can get tasks; after a conflict, it connects again
+    if (encryption && (await batcher.add(encryption)).length > 0) throw new CreelError("out_of_sequence");
+    const view = replica.view();
     const node = view.node(nodeId);
     const registration = Symbol();
     this.#registrations.set(nodeId, registration);

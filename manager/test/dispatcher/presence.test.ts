@@ -1,11 +1,13 @@
 import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Hello } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Presence, type PresenceOptions } from "../../src/dispatcher/presence.ts";
+import { putCluster } from "../../src/orchestration/loops/actions.ts";
 import { isDown, isReady } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Sim } from "../support/sim.ts";
-import { aServiceSpec } from "../support/specs.ts";
+import { aNode, aServiceSpec, putNode } from "../support/specs.ts";
 
 /** A cluster of one node with one task. Writes commit once `disk` is resolved. */
 function leading() {
@@ -50,5 +52,50 @@ describe("dispatcher/presence", () => {
     assert.equal(isReady(sim.view.node("a")), false, "it has yet to report its tasks");
     await presence.confirm("a", "10.0.0.1");
     assert.equal(isReady(sim.view.node("a")), true);
+  });
+});
+
+describe("encryption when a node joins", () => {
+  const [PRIVATE, PUBLIC] = ["10.0.0.2", "203.0.113.2"];
+
+  /** The cluster's setting after these nodes have connected, in this order, to the cluster of the node "a". */
+  async function settingAfter(
+    sessions: [id: string, dataPathAddr: string, canEncrypt?: boolean][],
+    encryptTraffic?: boolean,
+  ): Promise<boolean | undefined> {
+    const { sim, disk, presence } = leading();
+    disk.resolve();
+    const cluster = sim.view.cluster();
+    sim.apply(putCluster({ ...cluster, spec: { ...cluster.spec, encryptTraffic } }));
+    for (const [id, dataPathAddr, canEncrypt = true] of [["a", "10.0.0.1"] as const, ...sessions]) {
+      if (!sim.view.node(id)) sim.apply(putNode({ ...aNode(id), dataPathAddr: "", description: undefined }));
+      const description = NodeDescription.fromPartial({ tunnelKey: Buffer.alloc(canEncrypt ? 32 : 0, 1) });
+      await presence.register(id, dataPathAddr, Hello.fromPartial({ dataPathAddr, description }));
+    }
+    return sim.view.cluster().spec.encryptTraffic;
+  }
+
+  it("is turned on by a second node with a public address", async () => {
+    assert.equal(await settingAfter([["b", PUBLIC]]), true);
+  });
+
+  it("stays off on a private network, and if the user has turned it off", async () => {
+    assert.equal(await settingAfter([["b", PRIVATE]]), undefined);
+    assert.equal(await settingAfter([["b", PUBLIC]], false), false);
+  });
+
+  it("stays off if the node could not run tasks with it", async () => {
+    assert.equal(await settingAfter([["b", PUBLIC, false]]), undefined);
+  });
+
+  it("stays off if nodes already exchange traffic, which a firewall might then block", async () => {
+    for (const id of ["b", "c"])
+      assert.equal(
+        await settingAfter([
+          ["b", PRIVATE],
+          [id, PUBLIC],
+        ]),
+        undefined,
+      );
   });
 });
