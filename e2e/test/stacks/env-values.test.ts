@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { creel } from "../../src/clients/cli.ts";
@@ -135,6 +135,9 @@ describe("values that the cluster keeps", () => {
       assert.doesNotMatch(error + (await broken.ok("why", "stack")), /marker/);
       await broken.ok("down");
     }
+    const log = readFileSync(join(fixture.lab.dir, "node1/creeld.log"), "utf8");
+    assert.doesNotMatch(log, /marker/);
+    assert.match(log, /"service":"broken_web","error":"[^\n]*hook <hidden>/);
   });
 
   it("are not in the last lines of a task that has an earlier one [long]", async () => {

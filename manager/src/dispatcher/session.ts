@@ -8,7 +8,7 @@ import type {
   Hello,
   StatusReport,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import type { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import type { CoreContext } from "../cluster/context.ts";
@@ -209,11 +209,15 @@ export class Session {
     if (report.updates.length === 0) return;
     const { replica, batcher } = this.#context;
     const view = replica.view();
-    const updates = withRequiredPorts(
-      view,
-      withRedactedErrors(view, report.updates),
-      this.#context.clock.now(),
-    );
+    const redacted = withRedactedErrors(view, report.updates);
+    for (const { taskId, status } of redacted) {
+      if (!status?.err || status.state <= TaskState.TASK_STATE_RUNNING) continue;
+      const service = view.service(view.record(taskId)?.serviceId ?? "")?.spec.name;
+      // without its service, the values to redact are unknown
+      if (service)
+        this.#log.info({ task: taskId, service, error: status.err }, "a task has ended with an error");
+    }
+    const updates = withRequiredPorts(view, redacted, this.#context.clock.now());
     await batcher.add({ kind: { $case: "statusBatch", value: { nodeId: this.nodeId, updates } } });
   }
 

@@ -1,6 +1,6 @@
 // Runs the check command that decides whether a member, such as a database's primary, receives its service's traffic.
 
-import { Backoff, messageOf, sleep } from "@creel/shared";
+import { Backoff, isCreelError, sleep } from "@creel/shared";
 import { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { CHECK_FAILURES } from "@creel/shared/members";
 import { currentInternalPause } from "../engine/internal-pauses.ts";
@@ -63,7 +63,9 @@ export async function watchMember(
     // the last result stands while the engine restarts, and while a backup pauses the container
     const exit = await calls.retry(run).catch(async (error: unknown) => {
       if (await isPaused()) return undefined;
-      logger.debug({ container: containerId, error: messageOf(error) }, "could not run a member's check");
+      // the message may quote the command
+      const code = isCreelError(error) ? error.code : "internal";
+      logger.debug({ container: containerId, code }, "could not run a member's check");
       return CHECK_FAILURES.notStarted;
     });
     if (exit !== undefined) reportUnlessStopped(exit);

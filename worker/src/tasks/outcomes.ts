@@ -14,6 +14,11 @@ export interface TaskFailure {
   text: string;
 }
 
+/** What a node logs of a failure: its code. The text may quote values of `creel env`, which only the leader can redact. */
+export function loggedFailure({ code }: TaskFailure): string | undefined {
+  return Object.entries(TaskError).find(([, value]) => value === code)?.[0];
+}
+
 /** The container was removed outside the worker. */
 export const CONTAINER_GONE: TaskFailure = {
   code: TaskError.TASK_ERROR_CONTAINER_GONE,

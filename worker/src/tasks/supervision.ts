@@ -243,7 +243,7 @@ export class Supervision {
 
   /** A hook that shuts the server down is killed with the container, and has not failed. */
   async #recordPreStopFailure(text: string): Promise<void> {
-    this.#runner.log("warn", {}, text);
+    this.#runner.log("warn", {}, "a pre_stop hook has failed");
     await sleep(this.#env.clock, HOOK_EXIT_MS);
     const container = await this.#inspect();
     if (container?.state?.status === "running")

@@ -19,6 +19,7 @@ import {
   CONTAINER_GONE,
   failed,
   interrupted,
+  loggedFailure,
   stoppedBeforeStep,
   type TaskFailure,
   type TaskOutcome,
@@ -164,7 +165,7 @@ export class TaskRunner {
       this.#state > TaskState.TASK_STATE_RUNNING
         ? undefined
         : await this.#runToEnd(existing).catch((error: unknown) => {
-            this.#log("error", { error: messageOf(error) }, "a task failed unexpectedly");
+            this.#log("error", {}, "a task failed unexpectedly");
             return failed("failed", { code: TaskError.TASK_ERROR_INTERNAL, text: messageOf(error) });
           });
     this.#ending = true;
@@ -410,7 +411,11 @@ export class TaskRunner {
     const listeners = this.listeners.current;
     this.#state = state;
     const level = state >= TaskState.TASK_STATE_FAILED ? "info" : "debug";
-    this.#log(level, { state, error: err, container: this.#containerId }, message);
+    this.#log(
+      level,
+      { state, error: failure && loggedFailure(failure), exitCode, container: this.#containerId },
+      message,
+    );
     this.#status = {
       state,
       timestamp: this.#env.clock.now(),
