@@ -53,6 +53,10 @@ export interface RestoreRequest extends RequestedAddresses {
    * orders.
    */
   rehearsal: boolean;
+  /** A rehearsal's tasks may connect to other hosts. */
+  allowOutgoing: boolean;
+  /** Restores even if a manager of the original cluster answers. */
+  force: boolean;
 }
 
 /**

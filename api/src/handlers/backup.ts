@@ -2,7 +2,7 @@ import type { Readable } from "node:stream";
 import { CreelError } from "@creel/shared";
 import { readAll } from "@creel/shared/streams";
 import type { ApiContext } from "../context.ts";
-import { text } from "../http/query.ts";
+import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 
 /** Far more than the state of the largest clusters. */
@@ -25,6 +25,8 @@ export function backupHandlers(rest: RestTable, { membership }: ApiContext): voi
         unlockKey: typeof key === "string" ? key : "",
         password: Buffer.from(String(headers["x-backup-password"] ?? ""), "base64").toString(),
         rehearsal: route === "POST /creel/rehearse",
+        allowOutgoing: flag(query, "allowOutgoing"),
+        force: flag(query, "force"),
         listenAddr: text(query, "listenAddr"),
         advertiseAddr: text(query, "advertiseAddr"),
         dataPathAddr: text(query, "dataPathAddr"),

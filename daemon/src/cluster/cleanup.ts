@@ -1,4 +1,5 @@
 import { isCreelError, type Logger, messageOf } from "@creel/shared";
+import { REHEARSAL_BRIDGE } from "@creel/shared/owners";
 import { type EngineClient, TASK_LABEL } from "@creel/worker";
 
 /** Time allowed for a container to exit after its grace period. */
@@ -20,7 +21,7 @@ export async function stopTaskContainers(engine: EngineClient): Promise<string[]
 }
 
 /**
- * Removes the cluster's resources from this node: first task containers, each after its grace period, then overlay networks.
+ * Removes the cluster's resources from this node: first task containers, each after its grace period, then their networks.
  * Standalone containers are disconnected from those networks.
  */
 export async function removeClusterResources(engine: EngineClient, logger: Logger): Promise<void> {
@@ -42,7 +43,8 @@ export async function removeClusterResources(engine: EngineClient, logger: Logge
   );
   const { networks } = await engine.networks.list({});
   const { containers: others } = await engine.containers.list({ all: true, labels: {} });
-  for (const { id, name } of networks.filter(({ driver }) => driver === "overlay")) {
+  const ofCluster = networks.filter(({ driver, name }) => driver === "overlay" || name === REHEARSAL_BRIDGE);
+  for (const { id, name } of ofCluster) {
     for (const other of others.filter((container) =>
       container.networks.some(({ network }) => [id, name].includes(network)),
     )) {

@@ -12,6 +12,7 @@ import type { NodeDependencies } from "./dependencies.ts";
 import { leaveGroup, leaveWarning } from "./leave.ts";
 import type { Member } from "./member.ts";
 import { type ClusterNode, CONNECT_TIMEOUT_MS } from "./node.ts";
+import { requireOriginalGone } from "./original-cluster.ts";
 import { isLocal } from "./own-addresses.ts";
 import { clusterBackup } from "./volume-steps.ts";
 
@@ -150,9 +151,10 @@ export function transitions(node: ClusterNode, dependencies: NodeDependencies): 
       const addr = addresses.advertise;
       const restore = await restoreCluster(
         state,
-        { addr, nodeId, rehearsal: request.rehearsal },
+        { addr, nodeId, rehearsal: request.rehearsal, allowOutgoing: request.allowOutgoing },
         dependencies,
       );
+      if (!restore.recovery.rehearsal && !request.force) await requireOriginalGone(restore, clock.now());
       const { dataPathPort } = restore.cluster;
       await node.create({ addresses, dataPathPort, managers: [addr] }, restore.identity, { restore });
       return restore.identity.nodeId;

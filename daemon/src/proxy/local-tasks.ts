@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { REHEARSAL_BRIDGE } from "@creel/shared/owners";
 import { type EngineClient, GATEWAY_BRIDGE, TASK_LABEL } from "@creel/worker";
 
 const RETRY_MS = 500;
@@ -59,7 +60,9 @@ function toLocalTask(
   { id: containerId, spec, state, endpoints, mergedExposedPorts }: Container,
 ): LocalTask | undefined {
   if (!state?.pid) return undefined;
-  const bridged = endpoints.find(({ networkName }) => [GATEWAY_BRIDGE, "bridge"].includes(networkName));
+  const bridged = endpoints.find(({ networkName }) =>
+    [GATEWAY_BRIDGE, REHEARSAL_BRIDGE, "bridge"].includes(networkName),
+  );
   const hasHostNetwork = spec?.networkMode === "host";
   const address = hasHostNetwork ? "127.0.0.1" : (bridged?.address ?? "");
   const exposed = mergedExposedPorts

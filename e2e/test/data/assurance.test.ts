@@ -451,7 +451,7 @@ describe("backups that succeed can be relied on", function () {
     assert.equal(await spare.ok("exec", "prod", "cat", "/data/file"), "first");
     await spare.ok("swarm", "leave", "--force");
 
-    await spare.ok(...restore);
+    await spare.ok(...restore, "--force");
     await spare.ok("backup", "restore", "--lost");
     writeFileSync(fileOf("prod"), "second");
     await ok("backup", "run", "prod");

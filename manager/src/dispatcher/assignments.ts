@@ -17,6 +17,7 @@ import {
   type TaskRecord,
 } from "../state/store/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { blocksOutgoing, networkForNodes } from "./outgoing.ts";
 import { encodedSize, PageSize } from "./page-size.ts";
 import { primariesOf } from "./primaries.ts";
 import { type Routing, RoutingTracker } from "./routing.ts";
@@ -264,6 +265,7 @@ function addTask(
   if (isComposeService(view, view.service(task.serviceId))) sent.isCompose = true;
   if (isSpared(view, task)) sent.isSpared = true;
   if (desired > TaskState.TASK_STATE_RUNNING && isRedundant(view, task)) sent.isRedundant = true;
+  if (blocksOutgoing(view)) sent.blocksOutgoing = true;
   const source = containerSource(view, task);
   if (source?.nodeId === task.nodeId) sent.reuseContainer = source.containerId;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
@@ -325,7 +327,7 @@ function networksFor(
     const network = view.network(id);
     const nodeAddress = node?.addresses[id] ?? "";
     if (!network || network.subnet === "" || (network.spec?.ingress && nodeAddress === "")) continue;
-    networks.set(id, { network, nodeAddress });
+    networks.set(id, { network: networkForNodes(view, network), nodeAddress });
   }
   return networks;
 }

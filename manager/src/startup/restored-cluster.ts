@@ -1,4 +1,5 @@
 import { type Clock, newId, type Random } from "@creel/shared";
+import { clusterLevel, formatOfLevel, ISOLATED_REHEARSALS } from "@creel/shared/features";
 import { Snapshot, type StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cluster, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -19,6 +20,8 @@ export interface RestoredCluster {
   /** A snapshot of the store. */
   state: Uint8Array;
   recovery: Recovery;
+  /** The addresses of the managers in the backup. */
+  formerManagers: string[];
 }
 
 /** Throws unless a cluster can be restored from this snapshot. */
@@ -34,7 +37,7 @@ export function checkState(state: Uint8Array): void {
  */
 export async function restoreCluster(
   state: Uint8Array,
-  replaced: { addr: string; nodeId: string; rehearsal?: boolean },
+  replaced: { addr: string; nodeId: string; rehearsal?: boolean; allowOutgoing?: boolean },
   { clock, random }: { clock: Clock; random: Random },
 ): Promise<RestoredCluster> {
   const store = new Store();
@@ -45,15 +48,18 @@ export async function restoreCluster(
   const nodeId = sameAddress?.id ?? replaced.nodeId;
   const before = view.of(RECOVERIES).get(BACKUP_CONFIG_ID);
   const role = NodeRole.NODE_ROLE_MANAGER;
+  // a rehearsal's state lacks alert receivers and ACME settings, so restoring it is also a rehearsal
+  const rehearsal = replaced.rehearsal === true || before?.rehearsal === true;
   return {
     identity: await issueIdentity(cluster, { nodeId, role }, { clock, random, issueCertificate }),
     cluster,
     state,
+    formerManagers: view.nodes().flatMap(({ manager }) => manager?.addr || []),
     recovery: Recovery.fromPartial({
       id: BACKUP_CONFIG_ID,
       writer: newId(random).slice(0, 10),
-      // a rehearsal's state lacks alert receivers and ACME settings, so restoring it is also a rehearsal
-      rehearsal: replaced.rehearsal === true || before?.rehearsal === true,
+      rehearsal,
+      ...(rehearsal && !replaced.allowOutgoing && { blocksOutgoing: true }),
       ancestors: [
         ...(before?.ancestors ?? []),
         { writer: before?.writer ?? "", until: clock.now(), stateTime: view.time },
@@ -83,7 +89,14 @@ export function stateOfOnlyManager(
       .flatMap((object) => (recovery.rehearsal ? forRehearsal(object) : object)),
     { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value },
   ];
-  return { index: snapshot.index, data: Snapshot.encode({ ...snapshot, nodes, objects }).finish() };
+  const first = { ...snapshot, ...(recovery.blocksOutgoing && withoutOlderNodes(snapshot)), nodes, objects };
+  return { index: snapshot.index, data: Snapshot.encode(first).finish() };
+}
+
+/** Raises the cluster's version, so that no node can join that would let its tasks' traffic out. */
+function withoutOlderNodes({ cluster }: Snapshot): Partial<Snapshot> {
+  const featureLevel = Math.max(clusterLevel(cluster), ISOLATED_REHEARSALS.level);
+  return { format: formatOfLevel(featureLevel), cluster: cluster && { ...cluster, featureLevel } };
 }
 
 /**

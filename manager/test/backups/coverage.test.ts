@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
-import { VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { DashboardLogin } from "@creel/shared/gen/cluster/v1/dashboard.ts";
+import { type Cluster, RootCa, VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { type User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import {
   BackupRecord,
   Operation,
@@ -10,8 +13,10 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { DASHBOARD_LOGINS } from "@creel/shared/kinds/dashboard";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { backupStatus } from "../../src/features/backups/describe.ts";
 import { instancesNamed } from "../../src/features/backups/inventory.ts";
@@ -22,8 +27,9 @@ import { restoreOf } from "../../src/features/backups/restore.ts";
 import { nextExtraBackupTime, stateDigest } from "../../src/features/backups/schedule.ts";
 import { configIn, defaultConfig, requireConfig } from "../../src/features/backups/settings.ts";
 import { mustWaitFor } from "../../src/features/volume-operations/controller.ts";
+import { putCluster } from "../../src/orchestration/loops/actions.ts";
 import { Sim } from "../support/sim.ts";
-import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { aNode, aSecret, aServiceSpec, aTaskSpec, putNode, putSecret } from "../support/specs.ts";
 import { catalogOf } from "./catalog.ts";
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
@@ -191,6 +197,42 @@ describe("backup scheduling", () => {
       assert.equal(isDue(), false);
       change();
       assert.equal(isDue(), true);
+    }
+  });
+
+  it("the state is due again when access is taken away, but not when somebody logs in", () => {
+    const sim = cluster();
+    const isDue = () => nextExtraBackupTime(sim.view, requireConfig(sim.view), undefined) !== undefined;
+    const users = (...users: Partial<User>[]) =>
+      write([USERS.put(UserDirectory.fromPartial({ id: DIRECTORY_ID, users }))]);
+    const login = (fields: Partial<DashboardLogin> = {}) =>
+      write([DASHBOARD_LOGINS.put(DashboardLogin.fromPartial({ id: "l1", user: "ci", ...fields }))]);
+    const changeCluster = (fields: Partial<Cluster>) => putCluster({ ...sim.view.cluster(), ...fields });
+    const changeRoot = (fields: Partial<RootCa>) =>
+      changeCluster({ rootCa: RootCa.fromPartial({ ...sim.view.cluster().rootCa, ...fields }) });
+    const ci = { name: "ci", role: "deployer", stacks: ["shop", "blog"], fingerprint: "1" } as Partial<User>;
+    const secret = aSecret("token");
+    sim.apply(users(ci, { name: "eve" }), login(), putNode(aNode("spare")), putSecret(secret));
+    record(sim, { id: "@cluster", covers: stateDigest(sim.view) });
+    sim.apply(login({ lastLoginAt: 1, sessions: [{ hash: "h", expiresAt: 2 }] }));
+    assert.equal(isDue(), false);
+    const changes: Record<string, () => Action> = {
+      "a removed user": () => users(ci),
+      "a revoked stack": () => users({ ...ci, stacks: ["shop"] }),
+      "a replaced certificate": () => users({ ...ci, stacks: ["shop"], fingerprint: "2" }),
+      "a removed login": () => write([DASHBOARD_LOGINS.remove("l1")]),
+      "the workers' token": () => changeRoot({ workerToken: "new" }),
+      "the managers' token": () => changeRoot({ managerToken: "new" }),
+      "the root CA": () => changeRoot({ certificate: Buffer.from("new") }),
+      "the unlock key": () => changeCluster({ unlockKey: "new" }),
+      "a rotated secret": () => putSecret({ ...secret, revision: secret.revision + 1 }),
+      "a removed node": () => ({ kind: { $case: "removeNode", value: "spare" } }),
+    };
+    for (const [name, change] of Object.entries(changes)) {
+      record(sim, { id: "@cluster", covers: stateDigest(sim.view) });
+      assert.equal(isDue(), false, name);
+      sim.apply(change());
+      assert.equal(isDue(), true, name);
     }
   });
 

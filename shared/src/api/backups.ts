@@ -129,6 +129,8 @@ export interface BackupStatus {
   State: BackupResult;
   /** The cluster was restored as a recovery drill, and only reads the repository. */
   Rehearsal?: boolean;
+  /** The rehearsal's tasks have no outgoing traffic. */
+  BlocksOutgoing?: boolean;
   /** When the cluster was last restored from a backup. */
   RecoveredAt?: string;
   /** With `survey`: the host names of the nodes that count as ready, but did not respond. */

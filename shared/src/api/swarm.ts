@@ -109,6 +109,16 @@ export interface Swarm extends Cluster {
   JoinTokens: { Worker: string; Manager: string; WorkerExpiresAt?: string; ManagerExpiresAt?: string };
 }
 
+interface RestoreQuery {
+  listenAddr?: string;
+  advertiseAddr?: string;
+  dataPathAddr?: string;
+  /** In a rehearsal, tasks may connect to hosts outside the cluster. */
+  allowOutgoing?: boolean;
+  /** Restores even if a manager of the original cluster answers. A rehearsal does not check that. */
+  force?: boolean;
+}
+
 /** The REST routes of the cluster as a whole. */
 export interface SwarmApi {
   "GET /swarm": { response: Swarm };
@@ -140,13 +150,13 @@ export interface SwarmApi {
    * encrypted file, and X-Backup-Password the password of its source repository, in base64.
    */
   "POST /creel/restore": {
-    query: { listenAddr?: string; advertiseAddr?: string; dataPathAddr?: string };
+    query: RestoreQuery;
     upload: "application/octet-stream";
     response: { NodeID: string };
   };
-  /** Restores a cluster as a recovery drill: it only reads its repository, contacts none of the former nodes, and runs no schedules, alerts or certificate orders. */
+  /** Restores a cluster as a recovery drill: it only reads its repository, contacts none of the former nodes, and runs no schedules, alerts or certificate orders. Its tasks have no outgoing traffic. */
   "POST /creel/rehearse": {
-    query: { listenAddr?: string; advertiseAddr?: string; dataPathAddr?: string };
+    query: RestoreQuery;
     upload: "application/octet-stream";
     response: { NodeID: string };
   };

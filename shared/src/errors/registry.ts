@@ -302,6 +302,10 @@ export const ERRORS = {
     text: "can't remove member from the raft: this would result in a loss of quorum",
     hint: "first restart the managers that are unreachable, or demote those instead",
   },
+  original_cluster_alive: {
+    ...PRECONDITION,
+    text: "the original cluster is still running (a manager answers at {managers}), so its jobs would run twice: shut it down, use --rehearse for a drill, or restore anyway with --force",
+  },
   node_copied: {
     ...ABORTED,
     text: "node {id} is already connected from {addr}",

@@ -32,3 +32,6 @@ export function isInOtherDomain(name: string, stack: string | undefined): boolea
 
 /** The bridge for tasks' outbound traffic. Containers on it are isolated from each other. */
 export const GATEWAY_BRIDGE = "creel_gwbridge";
+
+/** Replaces that bridge for tasks without outgoing traffic. It is internal, and lets the node's proxy reach them. */
+export const REHEARSAL_BRIDGE = "creel_rehearsal";

@@ -22,6 +22,7 @@ export {
 export { callLeader, isRetryable, type LeaderCallOptions } from "./leader.ts";
 export { type NodeConnection, type NodeConnector, tlsNodeConnector } from "./node-connector.ts";
 export { isOtherProcessAt, serveProcessId } from "./node-process.ts";
+export { presentedIdentity } from "./presented-identity.ts";
 export { isReachable, tryPort } from "./reachable.ts";
 export {
   type AuthenticatedCall,

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import {
   type Clock,
   CreelError,
@@ -12,6 +13,7 @@ import {
 import type { AssignedNetwork } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
+import { REHEARSAL_BRIDGE } from "@creel/shared/owners";
 import type { Engine } from "../dependencies.ts";
 
 const RETRY_MS = 300;
@@ -21,6 +23,7 @@ const FAILURE_TIMEOUT_MS = 2_000;
 /** The longer wait if stopping tasks still hold a removed network with the same name or VXLAN id. */
 const CONFLICT_TIMEOUT_MS = 120_000;
 const POLL_MS = 50;
+const REHEARSAL_BRIDGE_ID = hash("sha256", REHEARSAL_BRIDGE);
 /** Errors of the engine rather than of one network. They end the session, and the next one sends full assignments. */
 const ENGINE_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable", "timeout"] as const;
 
@@ -37,6 +40,19 @@ export interface NetworkKinds {
   readonly ingress: ReadonlySet<string>;
   /** Networks without external connectivity. */
   readonly internal: ReadonlySet<string>;
+}
+
+/** Creates the bridge of a rehearsal's tasks, unless it exists. The fixed id makes concurrent calls harmless. */
+export function createRehearsalBridge(engine: Engine): Promise<void> {
+  return engine.createNetwork(
+    Network.fromPartial({
+      id: REHEARSAL_BRIDGE_ID,
+      name: REHEARSAL_BRIDGE,
+      driver: "bridge",
+      internal: true,
+      options: { "com.docker.network.bridge.enable_icc": "false" },
+    }),
+  );
 }
 
 /** Creates and removes this node's overlay networks. One that fails affects only the containers that need it. */

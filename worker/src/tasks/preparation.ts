@@ -7,6 +7,7 @@ import { expandTask } from "./expansion.ts";
 import { withHostPaths } from "./host-paths.ts";
 import { checkLimits } from "./limits.ts";
 import { neighboursOf, withNeighbours } from "./neighbours.ts";
+import { createRehearsalBridge } from "./networks.ts";
 import { valueKeys, withDriverSecrets, withSentFiles } from "./secret-files.ts";
 import { containerSpec } from "./spec.ts";
 import { checkVolumes, updateVolumeLabels } from "./volumes.ts";
@@ -78,6 +79,7 @@ export class Preparation {
     const sent = withSentFiles(this.#run.task(), spec, secretsAndConfigs);
     if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });
     if (sent && files) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files.copy(sent)))];
+    if (this.#run.task().blocksOutgoing) await calls.retry(() => createRehearsalBridge(engine));
     await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
     return await calls.retry(async () => {
       try {

@@ -5,7 +5,7 @@ import { ContainerSpec, NetworkAttachment } from "@creel/shared/gen/engine/v1/co
 import { graceSeconds } from "@creel/shared/grace-period";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { hostnameTemplate } from "@creel/shared/members";
-import { GATEWAY_BRIDGE } from "@creel/shared/owners";
+import { GATEWAY_BRIDGE, REHEARSAL_BRIDGE } from "@creel/shared/owners";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
@@ -60,7 +60,8 @@ export function containerSpec(
   const container = task.spec.container;
   const limits = task.spec?.limits;
   const options = container.runOptions;
-  const networkMode = task.spec?.hostNetwork ? "host" : options?.noNetwork ? "none" : "";
+  const hasHostNetwork = task.spec?.hostNetwork && !task.blocksOutgoing;
+  const networkMode = hasHostNetwork ? "host" : options?.noNetwork ? "none" : "";
   const devices = cdiDevices(context);
   return ContainerSpec.fromPartial({
     image: container.image,
@@ -163,7 +164,7 @@ function mayMount(added: string[]): boolean {
 
 /**
  * The task's networks, ingress networks first. The bridge to the outside comes last; a task whose own networks are all
- * internal has none.
+ * internal has none. In a rehearsal, where all networks are internal, the last one is a bridge that leads only to the node.
  */
 function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAttachment[] {
   const sorted = [...task.attachments].sort(
@@ -188,6 +189,7 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
       service: ownService(task, networkId),
     });
   });
+  if (task.blocksOutgoing) return [...list, NetworkAttachment.fromPartial({ network: REHEARSAL_BRIDGE })];
   const own = task.attachments.filter(({ networkId }) => !ingress.has(networkId));
   if (own.length > 0 && own.every(({ networkId }) => internal.has(networkId))) return list;
   // on the default bridge, a deployer's task would reach the containers of others

@@ -70,7 +70,9 @@ export async function printStatus(context: Context, o: JsonOptions = {}): Promis
     next ? `${pattern} (${Settings.TimeZone}), next at ${wholeSeconds(next)}` : pattern;
   print(`Repository:     ${Repository}`);
   if (Rehearsal)
-    print("Rehearsal:      the repository is read-only for this cluster, and schedules are disabled");
+    print(
+      `Rehearsal:      the repository is read-only for this cluster, and schedules are disabled${found.BlocksOutgoing ? "; tasks have no outgoing traffic" : ""}`,
+    );
   print(`Backups:        ${formatSchedule(Settings.Schedule, NextRun)}`);
   print(`Verification:   ${formatSchedule(Settings.VerifySchedule, NextVerify)}`);
   const retention = `the last ${Last}, plus ${Daily} daily, ${Weekly} weekly and ${Monthly} monthly`;

@@ -6,14 +6,17 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { readInput, readTextFile, writeArchive } from "../../options/files.ts";
 import { readKey } from "../swarm/lock.ts";
+import {
+  checkRestoringOptions,
+  knowsRestoringOptions,
+  printAccess,
+  type RestoringOptions,
+  rehearsalText,
+  restoringOptions,
+} from "./restoring.ts";
 
-/** The help of `--rehearse`. */
-export const REHEARSE =
-  "recovery drill: keep the repository read-only, and disable schedules, alerts and certificate requests";
-
-interface RestoreOptions {
+interface RestoreOptions extends RestoringOptions {
   passwordFile?: string;
-  rehearse?: boolean;
   advertiseAddr?: string;
   listenAddr?: string;
   dataPathAddr?: string;
@@ -46,44 +49,41 @@ export function backup(command: Command, bind: Bind): void {
 
 /** `creel cluster restore` */
 export function restore(command: Command, bind: Bind): void {
-  command
+  restoringOptions(command)
     .argument("<file>", "file written by creel cluster backup; - for stdin")
     .option("--password-file <file>", "repository password, if the file comes from a backup repository")
-    .option("--rehearse", REHEARSE)
     .option("--advertise-addr <address>", "address advertised to other nodes")
     .option("--listen-addr <address>", "listen address (default: 0.0.0.0:2377)")
     .option("--data-path-addr <address>", "address for overlay network traffic")
-    .action(
-      bind(
-        async (
-          { client, print }: Context,
-          path: string,
-          { passwordFile, rehearse, ...o }: RestoreOptions,
-        ) => {
-          const data = readInput(path);
-          if ([path, passwordFile].includes("-") && isLocked(data))
-            throw invalid("this backup needs the unlock key on stdin: use a file instead of -");
-          const headers: Record<string, string> = isLocked(data) ? { "x-unlock-key": await readKey() } : {};
-          if (passwordFile !== undefined)
-            headers["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
-          const request = { query: o, body: Readable.from(data) };
-          const { NodeID } = await client
-            .with(headers)
-            .call(rehearse ? "POST /creel/rehearse" : "POST /creel/restore", request);
-          print(`Cluster restored: this node (${NodeID}) is its only manager.`);
-          print(
-            rehearse
-              ? "This is a rehearsal: the repository is read-only, and schedules, alerts and certificate requests are disabled."
-              : "Nodes that cannot reach it at a previous manager address must leave and rejoin.",
-          );
-        },
-      ),
-    );
+    .action(bind(restoreCluster));
   examples(
     command,
     "creel cluster restore /backup/creel-2026-01-31 --advertise-addr 10.0.0.1",
     "creel cluster restore /backup/creel-2026-01-31 < unlock-key",
   );
+}
+
+async function restoreCluster(context: Context, path: string, o: RestoreOptions): Promise<void> {
+  const { client, print } = context;
+  const { passwordFile, rehearse, ...query } = o;
+  checkRestoringOptions(o);
+  const data = readInput(path);
+  if ([path, passwordFile].includes("-") && isLocked(data))
+    throw invalid("this backup needs the unlock key on stdin: use a file instead of -");
+  const headers: Record<string, string> = isLocked(data) ? { "x-unlock-key": await readKey() } : {};
+  if (passwordFile !== undefined)
+    headers["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
+  if (rehearse) await knowsRestoringOptions(client, o);
+  const { NodeID } = await client
+    .with(headers)
+    .call(rehearse ? "POST /creel/rehearse" : "POST /creel/restore", { query, body: Readable.from(data) });
+  print(`Cluster restored: this node (${NodeID}) is its only manager.`);
+  print(
+    rehearse
+      ? rehearsalText(!o.allowOutgoing)
+      : "Nodes that cannot reach it at a previous manager address must leave and rejoin.",
+  );
+  await printAccess(context);
 }
 
 function writeAll(file: number, chunk: Buffer): void {

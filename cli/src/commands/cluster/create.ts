@@ -6,7 +6,7 @@ import { isPublic } from "@creel/shared/public-address";
 import { isVersionTooOld, tooOldError } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { ContextStore, checkName, withHosts } from "../../config/contexts.ts";
+import { ContextStore, checkName, type StoredContext, withHosts } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
 import {
   CLUSTER_PORT,
@@ -57,6 +57,8 @@ export interface Bootstrap {
   isFirstManager(client: Client): Promise<boolean>;
   /** Whether an existing context that points to the cluster's lost machines may be overwritten. */
   replacesContext: boolean;
+  /** Whether the cluster's context becomes the current one. */
+  becomesCurrent: boolean;
   /** `knownId`: the cluster ID stored in the existing context, if any. */
   init(first: JoiningMachine, report: Report, knownId: string | undefined): Promise<void>;
   /** Called with the node IDs once all machines have joined. */
@@ -125,6 +127,7 @@ function newCluster({ print }: Context, name: string, o: CreateOptions): Bootstr
   return {
     isFirstManager: async (client) => (await client.call("GET /swarm")).Spec.Labels?.[CLUSTER_KEY] === name,
     replacesContext: false,
+    becomesCurrent: true,
     async init({ machine, candidates, port }, report) {
       report("creating the cluster");
       const Dispatcher =
@@ -195,14 +198,20 @@ async function createCluster(
     });
   const hosts = (await managers()).flatMap(({ Spec }) => Spec.Labels[SSH_LABEL] ?? []);
   saveContext(name, (await cluster.call("GET /swarm")).ID, [targetUrl(first.machine.target), ...hosts]);
+  if (bootstrap.becomesCurrent) new ContextStore().useInCreel(name);
   const old = all.filter(({ info }) => isVersionTooOld(info?.ServerVersion));
   if (old.length > 0) warnings.push(tooOldError(old.map(({ machine }) => machine.name)).message);
   for (const key of ["CREEL_HOST", "DOCKER_HOST", "DOCKER_CONTEXT"])
-    if (process.env[key])
+    if (process.env[key] && bootstrap.becomesCurrent)
       warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);
   for (const warning of [...warnings, ...(await checkJoinedMachines(cluster, machines))])
     warn(`Warning: ${warning}`);
   await bootstrap.finish(cluster, [...ids.values()]);
+}
+
+/** The saved contexts that were made for the cluster with this ID, or for a copy of it. */
+export function contextsOf(clusterId: string): StoredContext[] {
+  return new ContextStore().list().filter(({ Metadata }) => Metadata?.[CLUSTER_KEY] === clusterId);
 }
 
 function knownIdOf(name: string): string | undefined {
@@ -278,5 +287,4 @@ function saveContext(name: string, clusterId: string, hosts: string[]): void {
     [CLUSTER_KEY]: clusterId,
   };
   store.save(withHosts({ Name: name, Metadata, Endpoints: {} }, hosts), {});
-  store.useInCreel(name);
 }

@@ -17,17 +17,24 @@ import type { Client } from "../../rest/client.ts";
 import { NODE_SOCKET, quote } from "../../ssh/target.ts";
 import { ACCEPT_LOSS, restoreLost } from "../backup/restore.ts";
 import { type CredentialOptions, credentialOptions, credentialsOf } from "../backup/settings.ts";
-import { REHEARSE } from "./backup.ts";
 import { type CreateOptions, clusterArguments, provisionCluster } from "./create.ts";
+import { requireOriginalGone } from "./original-cluster.ts";
+import {
+  checkRestoringOptions,
+  knowsRestoringOptions,
+  printAccess,
+  type RestoringOptions,
+  rehearsalText,
+  restoringOptions,
+} from "./restoring.ts";
 
 /** The timeout for downloading the cluster state and its images. */
 const DOWNLOAD_TIMEOUT_MS = 6 * 3_600_000;
 
-interface Options extends CreateOptions, CredentialOptions {
+interface Options extends CreateOptions, CredentialOptions, RestoringOptions {
   repository: string;
   snapshot?: string;
   unlockKeyFile?: string;
-  rehearse?: boolean;
   acceptLoss?: boolean;
 }
 
@@ -51,9 +58,8 @@ export function recover(command: Command, bind: Bind): void {
       "--unlock-key-file <file>",
       "file with the unlock key at the time of the backup, if autolock was on",
     )
-    .option("--accept-loss", ACCEPT_LOSS)
-    .option("--rehearse", REHEARSE)
-    .action(bind(recoverCluster));
+    .option("--accept-loss", ACCEPT_LOSS);
+  restoringOptions(command).action(bind(recoverCluster));
   examples(
     command,
     "creel cluster recover prod root@a root@b --repository s3:s3.example.com/backups --password-file password --env-file credentials",
@@ -62,6 +68,7 @@ export function recover(command: Command, bind: Bind): void {
 }
 
 async function recoverCluster(context: Context, name: string, machines: string[], o: Options): Promise<void> {
+  checkRestoringOptions(o);
   const {
     Password: password,
     Env: env,
@@ -79,7 +86,13 @@ async function recoverCluster(context: Context, name: string, machines: string[]
     },
     // A rehearsal must not overwrite the real cluster's context.
     replacesContext: !o.rehearse,
+    becomesCurrent: !o.rehearse,
     async init(first, report, knownId) {
+      const flags = o.rehearse ? ["--rehearse"] : [];
+      if (await knowsRestoringOptions(first.machine.client, o)) {
+        if (o.allowOutgoing) flags.push("--allow-outgoing");
+        if (o.force) flags.push("--force");
+      }
       report("reading the repository");
       const problem = resticProblem(
         await withRestic(first.machine, repository, "run restic", "restic version"),
@@ -92,17 +105,27 @@ async function recoverCluster(context: Context, name: string, machines: string[]
         "restic snapshots --json --tag creel,state",
       );
       const snapshot = chooseState(JSON.parse(listed.split("\n").at(-1) ?? "") ?? [], o.snapshot, knownId);
+      if (!o.rehearse && !o.force) {
+        report("looking for the original cluster");
+        await requireOriginalGone(tagOf(snapshot, "cluster"));
+      }
       restoredFrom = stateText(snapshot);
-      await restoreState(first, report, { repository, snapshot, unlockKey, rehearse: Boolean(o.rehearse) });
+      await restoreState(first, report, { repository, snapshot, unlockKey, flags });
     },
     async finish(client, ids) {
       if (restoredFrom) context.print(`\nRestored the cluster state from ${restoredFrom}.`);
+      await printAccess({ ...context, client });
+      const { Places, BlocksOutgoing } = await client.call("GET /creel/backups");
+      if (o.rehearse)
+        context.print(
+          `${rehearsalText(BlocksOutgoing)}\nThe current context is unchanged: add --context ${name} to each command for the rehearsal.`,
+        );
       const former = await inheritLabels(client, ids);
-      if (former.length > 0)
+      // The old nodes of a rehearsal are those of production, which may be the current context.
+      if (former.length > 0 && !o.rehearse)
         context.print(
           `Once their data is restored, remove the old nodes: creel node rm ${former.map(({ ID }) => ID).join(" ")}`,
         );
-      const { Places } = await client.call("GET /creel/backups");
       for (const { Name, Services, NotBackedUp } of Places.filter(({ Gap }) => Gap))
         context.warn(`Warning: ${Name} of ${Services.join(", ")} had no backup: ${NotBackedUp}`);
       const excluded = Places.filter(
@@ -118,7 +141,9 @@ async function recoverCluster(context: Context, name: string, machines: string[]
         await startEmpty({ ...context, client }, new Set(excluded.map(({ Name }) => Name)));
       }
       context.print(
-        `The cluster "${name}" is ${o.rehearse ? "rehearsed" : "recovered"}, and is now the current context.`,
+        o.rehearse
+          ? `The cluster "${name}" is rehearsed. Check it with: creel --context ${name} status`
+          : `The cluster "${name}" is recovered, and is now the current context.`,
       );
     },
   });
@@ -169,14 +194,14 @@ function stateText(snapshot: StateSnapshot): string {
 async function restoreState(
   { machine, candidates, port }: JoiningMachine,
   report: Report,
-  what: { repository: Repository; snapshot: StateSnapshot; unlockKey: string; rehearse: boolean },
+  what: { repository: Repository; snapshot: StateSnapshot; unlockKey: string; flags: string[] },
 ): Promise<void> {
   report("restoring the cluster's state and its images");
   const creel = `"$root/bin/creel" -H unix://${NODE_SOCKET}`;
   const options = `--password-file "$keys/password" --listen-addr 0.0.0.0:${port} --advertise-addr ${quote(candidates[0] ?? "")}`;
   const script = `restic restore ${quote(what.snapshot.id)} --target "$files"
     [ ! -e "$files/images.tar" ] || ${creel} load -i "$files/images.tar"
-    ${creel} cluster restore "$files/cluster.backup" ${options} ${what.rehearse ? "--rehearse" : ""} < "$keys/unlock"`;
+    ${creel} cluster restore "$files/cluster.backup" ${options} ${what.flags.join(" ")} < "$keys/unlock"`;
   await withRestic(machine, what.repository, "restore the cluster", script, {
     unlock: `${what.unlockKey}\n`,
   });

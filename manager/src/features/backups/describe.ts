@@ -26,7 +26,7 @@ import { allRecordedInstances, isPerNodeInstance, unrecordedInstances } from "./
 import { restoreWarning } from "./nearly-empty.ts";
 import { isNewerThanRecoveredState } from "./plan/newer-data.ts";
 import { backupFailures, backupGaps, duplicateClusterProblems } from "./problems.ts";
-import { isOwnSnapshot, isRehearsal, recoveredAt, snapshotText } from "./recovery.ts";
+import { isOwnSnapshot, isRehearsal, recoveredAt, recoveryIn, snapshotText } from "./recovery.ts";
 import { resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
 import { isLost, type VolumeInstance } from "./volume-instance.ts";
@@ -102,6 +102,7 @@ export function backupStatus(view: StoreView, now: Millis, anonymous?: Anonymous
     ...(due?.backup !== undefined && { NextRun: timeText(due.backup) }),
     ...(due?.verify !== undefined && { NextVerify: timeText(due.verify) }),
     Rehearsal: isRehearsal(view),
+    ...(recoveryIn(view)?.blocksOutgoing && { BlocksOutgoing: true }),
     ...(recovered !== undefined && { RecoveredAt: timeText(recovered) }),
     State: resultOf(view, STATE_SERIES),
     Places,

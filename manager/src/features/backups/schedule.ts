@@ -1,4 +1,4 @@
-// When backups are due: by the cluster's schedule, by a label, after a deployment, or because the last attempt has failed.
+// When backups are due: by the cluster's schedule, by a label, after a change of the state, or because the last attempt has failed.
 
 import { createHash } from "node:crypto";
 import { backoff, type Millis, maxOf, minOf } from "@creel/shared";
@@ -9,6 +9,7 @@ import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isPreview } from "../../state/feature-state/mod.ts";
 import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
+import { accessFacts } from "./access.ts";
 import { backedUpInstances } from "./inventory.ts";
 import { ownScheduleOf } from "./labels.ts";
 import { recoveredAt } from "./recovery.ts";
@@ -19,15 +20,19 @@ import type { VolumeInstance } from "./volume-instance.ts";
 const RETRY_MS = { first: 5 * 60_000, longest: 4 * 3_600_000 };
 /** Grace period, since a backup may be queued behind others or run long. */
 const OVERDUE_MS = 3 * 3_600_000;
-/** Deployments in quick succession share a backup of the state. */
+/** Changes in quick succession share a backup of the state. */
 const STATE_EVERY_MS = 60_000;
 
-/** Changes when a recovery needs a new backup of the state: a deployment has ended, or other data is to be restored. */
+/**
+ * Changes when a recovery needs a new backup of the state: a deployment has ended, other data is to be restored, or access has
+ * changed.
+ */
 export function stateDigest(view: StoreView): string {
   const deployments = view.list(DEPLOYMENTS).filter((each) => hasEnded(each) && !isPreview(view, each.stack));
   const facts = [
     ...deployments.map(({ id, content }) => `${id} ${content}`),
     ...backedUpInstances(view).map(({ series, nodeId }) => `${series} ${nodeId}`),
+    ...accessFacts(view),
   ];
   return createHash("sha256").update(facts.sort().join("\n")).digest("hex");
 }

@@ -14,6 +14,7 @@ import {
 } from "../../state/locations/mod.ts";
 import { type ChangeSet, hasChangesOf, isReady } from "../../state/store/mod.ts";
 import { type DueStep, StepExecutor } from "../../workflows/step-executor.ts";
+import { mayChangeAccess } from "../backups/access.ts";
 import { backedUpInstances } from "../backups/inventory.ts";
 import { ownScheduleOf } from "../backups/labels.ts";
 import { isRehearsal } from "../backups/recovery.ts";
@@ -42,7 +43,7 @@ export class VolumeController implements Controller {
   concerns(changes: ChangeSet): boolean {
     if (this.#awaitsNodes && changes.nodes.size > 0) return true;
     if (this.#isSetUp && changes.services.size + changes.volumes.size > 0) return true;
-    if (this.#isSetUp && hasChangesOf(changes, DEPLOYMENTS)) return true;
+    if (this.#isSetUp && (hasChangesOf(changes, DEPLOYMENTS) || mayChangeAccess(changes))) return true;
     return hasChangesOf(changes, OPERATIONS, BACKUP_CONFIGS);
   }
 

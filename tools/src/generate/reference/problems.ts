@@ -84,7 +84,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "10 s",
   ],
   "cluster-twin": [
-    "another cluster with this id [writes backups](../data/disaster-recovery.md#rehearse-a-recovery)",
+    "another cluster with this id [writes backups](../data/disaster-recovery.md#if-the-original-cluster-is-still-running)",
     "10 s",
   ],
   "backup-failed": [
