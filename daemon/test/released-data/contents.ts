@@ -26,6 +26,9 @@ export const CONTENTS: Record<string, Finding[]> = {
     ["swarm leave --force", "left"],
     ["cluster restore --advertise-addr 10.99.0.1 0.2.0.backup", ""],
     ["service ls", "shop_front"],
+    ["swarm leave --force", "left"],
+    ["cluster restore --rehearse --advertise-addr 10.99.0.1 0.2.0.backup", "no outgoing traffic"],
+    ["service ls", "shop_front"],
   ],
   "0.3.0": [
     ["route ls", "shop.internal"],
