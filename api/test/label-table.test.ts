@@ -84,6 +84,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.affinity.away": ["db"],
   "creel.balance": ["sticky"],
   "creel.drain": ["stop-first"],
+  "creel.accept-loss": ["data:old:new"],
   "creel.accept-risks": ["one-replica"],
   "creel.stacks": ["blog"],
   "creel.build": ["true"],

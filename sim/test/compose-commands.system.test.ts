@@ -85,6 +85,10 @@ describe("the commands of a compose project:", () => {
   db: {image: db, volumes: ["pg${version}:/data", "./wal${version}:/wal", /anonymous, "each:/each", "node:/node"]}
 volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "on-{{.Node.Hostname}}"}}`,
       );
+    const upgrade = () => {
+      useVersion(17);
+      return deploy("--accept-loss=data:pg15:pg17", "--accept-loss=data:wal15-7d1980:wal17-1d5926");
+    };
     beforeEach(async () => {
       useVersion(15);
       await deploy();
@@ -93,8 +97,7 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
 
     for (const isDown of [false, true])
       it(`keeps and lists the volumes from before an upgrade${isDown ? ", also after down" : ""}`, async () => {
-        useVersion(17);
-        await deploy();
+        await upgrade();
         if (isDown) await creel(down);
         assert.doesNotMatch(await creel(down, "-v", "--dry-run"), /Would remove volume \w+15/);
         assert.match(
@@ -153,8 +156,7 @@ volumes:
     });
 
     it("goes by the last deployment without files", async () => {
-      useVersion(17);
-      await deploy();
+      await upgrade();
       await creel(down);
       await withoutFiles(down, "-v", "--yes");
       assert.deepEqual(
@@ -164,8 +166,7 @@ volumes:
     });
 
     it("keeps them for a request that does not name them", async () => {
-      useVersion(17);
-      await deploy();
+      await upgrade();
       const request = { params: { name: "shop" }, body: { Volumes: true, DeclaredVolumes: ["shop_pg17"] } };
       await withoutFiles((command, bind) => {
         command

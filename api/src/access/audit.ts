@@ -85,7 +85,10 @@ export function auditGuard({ audit, cluster, clock, hostname }: AuditDependencie
         Node: hostname(),
         Action: actionOf(call.route),
         Object: plain(subject.Object),
-        Detail: (error ? plain(causeOf(error)) : plain(subject.Detail ?? "", MAX_DETAIL)) || undefined,
+        Detail:
+          (error
+            ? plain(causeOf(error), error.code === "loss_not_accepted" ? MAX_DETAIL : MAX_TEXT)
+            : plain(subject.Detail ?? "", MAX_DETAIL)) || undefined,
         Result: isRefused ? ("refused" as const) : status >= 400 ? ("failed" as const) : ("ok" as const),
       };
       void Promise.resolve(call.caller.origin?.()).then((origin) => {
@@ -97,9 +100,11 @@ export function auditGuard({ audit, cluster, clock, hostname }: AuditDependencie
 }
 
 /**
- * Returns only the code of errors other than `not_allowed`, whose messages may quote values from the request.
+ * Returns only the code of most errors, because their messages may quote values from the request.
  */
 function causeOf({ code, message }: CreelError): string {
+  if (code === "loss_not_accepted")
+    return `loss not accepted: ${message.match(/(?<=--accept-loss )\S+/g)?.join(", ")}`;
   return code === "not_allowed" ? message.slice(message.indexOf("may not")) : code.replaceAll("_", " ");
 }
 
@@ -144,7 +149,9 @@ function subjectOf({ route, params, query, body }: Call, view: ClusterView | und
         ? userDetail(body)
         : route.key === "POST /creel/stacks/:name/env"
           ? envDetail(body)
-          : "";
+          : route.key === "POST /creel/stacks/:name/remove"
+            ? acceptedDetail(field(body, "AcceptLosses"))
+            : "";
   return { Object: known ?? name ?? "", Detail: detail };
 }
 
@@ -176,14 +183,23 @@ function serviceDetail(body: unknown, isRollback: boolean, existing: Service | u
 
 /** Lists the objects that a deployment changes, with the names of the changed fields. */
 function deploymentDetail({ Deployment, New }: DeployResponse): string {
-  const { Number: number, RollbackTo, Commit, Changes } = Deployment;
+  const { Number: number, RollbackTo, Commit, Changes, Losses = [] } = Deployment;
   if (!New) return `the same as deployment ${number}`;
   const changes = Changes.map(
     ({ Action, Kind, Name, Details }) =>
       `${Action} ${Kind} ${Name}${Details.length > 0 ? ` (${Details.join(", ")})` : ""}`,
   );
-  const head = [`deployment ${number}`, RollbackTo && `back to ${RollbackTo}`, Commit && commitText(Commit)];
+  const head = [
+    `deployment ${number}`,
+    RollbackTo && `back to ${RollbackTo}`,
+    Commit && commitText(Commit),
+    acceptedDetail(Losses.map(({ Name }) => Name)),
+  ];
   return `${head.filter(Boolean).join(", ")}: ${changes.join(", ") || "no change"}`;
+}
+
+function acceptedDetail(losses: unknown): string {
+  return Array.isArray(losses) && losses.length > 0 ? `accepted the loss ${losses.join(" and ")}` : "";
 }
 
 /**

@@ -11,6 +11,8 @@ import { Availability, type Node } from "@creel/shared/gen/cluster/v1/objects.ts
 import type { RemoveStack, Procedure as StoredProcedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
+import { recordOf } from "@creel/shared/kinds/stack-record";
+import { removalLosses } from "@creel/shared/losses";
 import { hostnameOf } from "@creel/shared/node-name";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import { orphanWarning, validStackName } from "@creel/shared/stack";
@@ -67,7 +69,9 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
       const removal = fromRemoval(request.params.name, body);
       const [view, caller] = [await currentView(), callerOf(request)];
       if (caller.role !== "admin") limitRemoval(new Scope(caller, view), removal);
-      if (!removal.volumes) return { Volumes: [], Orphans: [], Warnings: [] };
+      const found = removalLosses(recordOf(view, removal.stack), removal);
+      const losses = found.length > 0 && { Losses: found };
+      if (!removal.volumes) return { Volumes: [], Orphans: [], Warnings: [], ...losses };
       const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
       const { volumes, warnings } = removableVolumes(view, removal.stack, selection);
       const spared = sparedVolumes(view, removal, body);
@@ -77,6 +81,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
           .map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) })),
         Orphans: [...spared.keys()],
         Warnings: [...warnings, ...spared.values()],
+        ...losses,
       };
     },
   );
@@ -125,10 +130,16 @@ function millis(nanos: number | null | undefined, fallback: number): number {
 
 function fromRemoval(
   stack: string,
-  { Volumes, DeclaredVolumes, KeptVolumes, Target }: RemoveStackBody,
+  { Volumes, DeclaredVolumes, KeptVolumes, Target, Repository, AcceptLosses }: RemoveStackBody,
 ): RemoveStack {
   const volumes = { declared: DeclaredVolumes ?? [], kept: KeptVolumes ?? [], limited: false, allowed: [] };
-  return { stack: validStackName(stack), volumes: Volumes ? volumes : undefined, target: fromTarget(Target) };
+  return {
+    stack: validStackName(stack),
+    volumes: Volumes ? volumes : undefined,
+    target: fromTarget(Target),
+    repository: Repository ?? undefined,
+    acceptLosses: AcceptLosses ?? [],
+  };
 }
 
 /** The volumes that only `AllVolumes` removes, each with its warning. */

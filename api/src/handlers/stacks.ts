@@ -4,6 +4,7 @@ import {
   type DeployBody,
   type DeployResponse,
   DeploySchema,
+  type Loss,
   PathsSchema,
   RollbackSchema,
   type StackChange,
@@ -21,6 +22,7 @@ import {
   hasEnded,
   stackValue,
 } from "@creel/shared/kinds/deployment";
+import { refuseLosses, toLoss } from "@creel/shared/losses";
 import { hostnameOf } from "@creel/shared/node-name";
 import { validStackName } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
@@ -78,6 +80,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       prune: body.Prune ?? false,
       immediate: body.Now || undefined,
       acceptOutdated: body.AcceptOutdated || undefined,
+      acceptLosses: body.AcceptLosses ?? [],
       partial: body.Partial ?? false,
       remove: body.Remove ?? [],
       recreate: body.Recreate ?? [],
@@ -126,23 +129,33 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     });
   }
 
-  /** Dry-runs the deployment on a copy of the cluster; throws if the managers reject any part of it. */
+  /** Dry-runs the deployment on a copy of the cluster; throws if the managers reject any part of it. A plan lists its losses instead. */
   async function rehearse(
     deploy: Deploy,
     external: string[],
-    { explain, checksNodeLoss = false }: { explain?: () => Promise<string[]>; checksNodeLoss?: boolean } = {},
-  ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[]; volumeWarnings: string[] }> {
+    { explain, isPlan = false }: { explain?: () => Promise<string[]>; isPlan?: boolean } = {},
+  ): Promise<{
+    plan: Plan;
+    changes: StackChange[];
+    losses: Loss[];
+    warnings: string[];
+    volumeWarnings: string[];
+  }> {
     let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
     const plan = await (await cluster.requireManager()).plan(async (planned) => {
       const before = await planned.view();
-      result = { before, id: (await planned.control(requestOf(deploy))).id, view: () => planned.view() };
-    }, checksNodeLoss);
+      const { id } = await planned.control(requestOf({ ...deploy, onlyListsLosses: true }));
+      result = { before, id, view: () => planned.view() };
+    }, isPlan);
     const { id, before, view } = result!;
     const deployment = (await view()).of(DEPLOYMENTS).get(id)!;
     if (deployment.refused) throw invalid([deployment.error, ...((await explain?.()) ?? [])].join("\n"));
     const isNew = before.of(DEPLOYMENTS).get(id) === undefined;
+    const losses = isNew ? deployment.losses.map(toLoss) : [];
+    if (!isPlan) refuseLosses(losses);
     return {
       plan,
+      losses,
       changes: isNew ? toChanges(deployment, before) : [],
       warnings: isNew ? deployment.warnings : [],
       // last, so that nodes are only queried about volumes that the caller may mount
@@ -151,13 +164,13 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   }
 
   /** Docker's container often has the stack's port too, but a second writer is the more useful error. */
-  async function rehearseBesideDocker(deploy: Deploy, external: string[], { checksNodeLoss = false } = {}) {
+  async function rehearseBesideDocker(deploy: Deploy, external: string[], { isPlan = false } = {}) {
     const specs = deploy.content?.services.map(({ spec }) => spec) ?? [];
     await awaitFreedPorts(context, specs);
     const check = async () => (await cluster.requireManager()).features.docker.check(deploy.stack, specs);
     const result = await rehearse(deploy, external, {
       explain: async () => (await check()).data,
-      checksNodeLoss,
+      isPlan,
     });
     const { data, warnings } = await check();
     return { ...result, dockerData: data, volumeWarnings: [...result.volumeWarnings, ...data, ...warnings] };
@@ -167,13 +180,15 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const {
       plan,
       changes,
+      losses,
       warnings: later,
       volumeWarnings,
       dockerData,
-    } = await rehearseBesideDocker(deploy, external, { checksNodeLoss: true });
+    } = await rehearseBesideDocker(deploy, external, { isPlan: true });
     return {
       ...toPlan(plan),
       Changes: changes,
+      ...(losses.length > 0 && { Losses: losses }),
       Ineffective: await ineffectiveIn(deploy),
       Policies: await policiesIn(deploy),
       ...(dockerData.length > 0 && { DockerData: dockerData }),
@@ -255,6 +270,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       ),
       Memory: toMemory(await currentView(), stackOf(request)),
       SupportsStrict: true,
+      ChecksLosses: true,
       BuildNodes: buildCandidates(nodes, cluster.local().id).map(({ node, problem }) => ({
         ID: node.id,
         Hostname: hostnameOf(node),

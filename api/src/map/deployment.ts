@@ -3,6 +3,7 @@ import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { toLoss } from "@creel/shared/losses";
 import type { ClusterView } from "../backend/backend.ts";
 import { fromMillis } from "../http/time.ts";
 
@@ -34,6 +35,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     ProbationUntil: deployment.probationUntil > 0 ? fromMillis(deployment.probationUntil) : undefined,
     SitesAfterRollback: sitesAfterRollback(deployment, view),
     Changes: toChanges(deployment, view),
+    Losses: deployment.losses.length > 0 ? deployment.losses.map(toLoss) : undefined,
     Steps: steps.map((step) => ({
       Service: step.service,
       State: step.state === "applied" ? "due" : step.state,

@@ -125,6 +125,8 @@ async function readService(
     origin: body.Origin ?? "",
     buildInputs: body.BuildInputs ?? "",
     ownImage: Boolean(body.OwnImage || body.ImageID) || undefined,
+    fallbacks: (body.Fallbacks ?? []).map(({ Key, Unset }) => ({ key: Key, unset: Unset })),
+    undeclaredPorts: body.UndeclaredPorts ?? [],
     mayKeepRunning: body.MayKeepRunning ?? false,
   };
 }

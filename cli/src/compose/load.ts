@@ -1,10 +1,12 @@
 import { basename, resolve } from "node:path";
+import type { Fallback } from "@creel/shared/api/stacks";
 import { placeholderFor } from "@creel/shared/env-placeholders";
 import { checkModel } from "./check.ts";
 import { checkClusterValues } from "./cluster-values.ts";
 import { type Contents, readContents } from "./contents.ts";
 import { withDependencies } from "./dependencies.ts";
 import type { Environment } from "./environment.ts";
+import { takeFallbacks } from "./fallbacks.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
 import { type LoaderState, normalizeStackName, Project } from "./project.ts";
@@ -58,6 +60,8 @@ export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables
   overriddenValues: { key: string; variable: string }[];
   /** The ports that the files publish, but the environment does not. */
   unpublished?: string[];
+  /** By service: the keys that use an unset variable. */
+  fallbacks?: ReadonlyMap<string, Fallback[]>;
   /** Looks up a variable as interpolation does. */
   lookup: Lookup;
   /** The services that the files have, but whose profiles are not selected. */
@@ -126,6 +130,7 @@ function readStack(
     secrets: all.secrets ?? {},
     configs: all.configs ?? {},
   };
+  const fallbacks = takeFallbacks(model.services);
   const { positions, localPaths, variables } = sources;
   const isIncomplete = o.namesOnly || variables.size > 0;
   const contents: Contents = isIncomplete
@@ -155,6 +160,7 @@ function readStack(
     nameInEnvFile,
     unusedValues: stored.filter((name) => !used.includes(name)),
     overriddenValues: overriddenByEnvFiles(services, model.services, stored),
+    fallbacks,
     lookup: project.lookup,
     inactive: Object.keys(all.services ?? {}).filter((key) => !Object.hasOwn(services, key)),
     positions,

@@ -33,6 +33,8 @@ export interface Service extends OptionKeys {
   entrypoint?: string[];
   environment?: Record<string, string | null>;
   env_file?: EnvFile[];
+  /** Only while the files are merged: by key, the unset variables that it uses, separated by commas. See fallbacks.ts. */
+  unset?: Record<string, string>;
   label_file?: string[];
   labels?: Record<string, string>;
   hostname?: string;

@@ -1,10 +1,11 @@
-import { basename, dirname, resolve } from "node:path";
+import { basename, dirname, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { readText, type WithoutComments } from "@creel/shared/text";
 import { fileErrorText } from "../error.ts";
 import { parseEnvFile, withoutEnvComments } from "./env-file.ts";
 import type { Environment } from "./environment.ts";
 import { resolveExtends, type ServiceFile } from "./extends.ts";
+import { markFallbacks } from "./fallbacks.ts";
 import { mergeModels, withoutPath } from "./merge.ts";
 import type { Include, Model, Service } from "./model.ts";
 import type { Problems, SourcePosition } from "./problems.ts";
@@ -75,6 +76,8 @@ export class Project {
   readonly #owners = new Map<string, Project>();
   /** The project of each included secret and config, by keys such as `secrets.NAME`. */
   readonly #fileOwners = new Map<string, Project>();
+  /** The optional env files that do not exist. */
+  readonly #missingFiles = new Set<string>();
   readonly #givenName: string | undefined;
   #name: string;
 
@@ -220,6 +223,7 @@ export class Project {
     });
     if (raw) collectVariables(node, this.#state.variables);
     const model = composeFile(raw ? node : substitute(node, this.lookup, problems), scope) ?? {};
+    if (!raw) markFallbacks(model.services ?? {}, node, this.lookup);
     return { path, model, services: model.services ?? {}, cleared, positions: scope.positions };
   }
 
@@ -259,6 +263,11 @@ export class Project {
         environment,
         Object.fromEntries(this.#readKeyValues(`services.${name}.env_file`, path, required, known, format)),
       );
+    const missing = (env_file ?? []).filter(({ path }) => this.#missingFiles.has(path));
+    result.unset = {
+      ...service.unset,
+      env_file: missing.map(({ path }) => relative(this.folder, path)).join(),
+    };
     Object.assign(environment, service.environment);
     if (Object.keys(environment).length > 0) result.environment = filled(environment);
     const labels = (label_file ?? []).flatMap((path) => [
@@ -288,6 +297,7 @@ export class Project {
       const { code = "" } = error as NodeJS.ErrnoException;
       if (isRequired || !["ENOENT", "ENOTDIR", "EISDIR"].includes(code))
         problems.add(positions.get(key), key, `cannot read ${path}: ${fileErrorText(error)}`);
+      else this.#missingFiles.add(path);
       return new Map();
     }
   }

@@ -1,4 +1,4 @@
-import type { Deployment, DeploymentStep, StackChange } from "@creel/shared/api/stacks";
+import type { Deployment, DeploymentStep, Loss, StackChange } from "@creel/shared/api/stacks";
 import { href } from "../address.ts";
 import { mayChange, serviceNamed } from "../cluster.ts";
 import { duration, explained } from "../format.ts";
@@ -60,6 +60,12 @@ const CHANGE_COLUMNS: Column<StackChange>[] = [
   { title: "Differences", class: "text", cell: ({ Details, Keys = Details }) => Keys.join(", ") },
 ];
 
+const LOSS_COLUMNS: Column<Loss>[] = [
+  { title: "Loss", cell: ({ Name }) => <span class="name">{Name}</span> },
+  { title: "Accepted", cell: ({ Accepted }) => (Accepted ? "yes" : "no") },
+  { title: "Details", class: "text", cell: ({ Text }) => Text },
+];
+
 /** Without a number, the stack's latest deployment. */
 export function DeploymentView({ stack, number }: { stack: string; number: string | undefined }) {
   const { value: all, error } = useRead("GET /creel/deployments", { stack });
@@ -72,7 +78,7 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
       </Page>
     );
   }
-  const { Author, CreatedAt, Steps, Changes, Warnings } = deployment;
+  const { Author, CreatedAt, Steps, Changes, Losses, Warnings } = deployment;
   return (
     <Page
       title={`${stack} #${deployment.Number}`}
@@ -95,6 +101,17 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
       <Card title="Details">
         <Details deployment={deployment} />
       </Card>
+      {Losses && (
+        <Card title="Losses">
+          <Table
+            label="losses"
+            items={Losses}
+            columns={LOSS_COLUMNS}
+            keyOf={({ Name }) => Name}
+            empty={<Empty title="No losses" />}
+          />
+        </Card>
+      )}
       <Card title="Steps">
         <Table
           label="steps"

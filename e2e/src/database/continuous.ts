@@ -45,16 +45,17 @@ export class Shop {
     this.via = via;
   }
 
-  /** Deploys it, with additional compose keys for the service. */
+  /** Deploys it, with additional compose keys for the service, and options for `up`. */
   async up(
     service: { labels?: object; environment?: object; volumes?: string[]; [key: string]: unknown } = {},
+    ...options: string[]
   ): Promise<void> {
     const dir = join(this.lab.dir, "shop");
     const db = {
       image: "postgres:test",
       volumes: ["data:/var/lib/postgresql/data"],
       secrets: ["password"],
-      ports: [`${PORT}:5432`],
+      ports: [`0.0.0.0:${PORT}:5432`],
       healthcheck: {
         test: ["CMD", "pg_isready", "-h", "127.0.0.1", "-U", "shop"],
         ...{ interval: "5s", start_period: "4m", start_interval: "300ms", retries: 20 },
@@ -72,7 +73,7 @@ export class Shop {
     const volumes = Object.fromEntries(db.volumes.map((each) => [each.split(":")[0], {}]));
     const file = { services: { db }, volumes, secrets: { password: { file: "password" } } };
     writeFileSync(join(dir, "compose.yaml"), JSON.stringify(file));
-    await this.creel("up", "-d", "-f", join(dir, "compose.yaml"));
+    await this.creel("up", "-d", "-f", join(dir, "compose.yaml"), ...options);
     await until("the database answers", () => this.sql("select 1"), WAIT_MS, 300);
   }
 

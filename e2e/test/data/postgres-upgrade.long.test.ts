@@ -89,13 +89,14 @@ describe("the manual's PostgreSQL upgrade", function () {
     await assertDatabase(18, await committed());
 
     edit(before);
-    await sh("creel up");
+    await assert.rejects(sh("creel up"), /--accept-loss data:data18:data\n/);
+    await sh("creel up --accept-loss data:data18:data");
     await assertDatabase(17, old);
 
     const [dumpAll = "", restoreAll = ""] = page.match(/^creel .* all\.sql$/gm) ?? [];
     await sh(stop + dumpAll);
     edit(after.replaceAll("data18", "second"));
-    await sh(start + restoreAll);
+    await sh(start.replace("data18", "second") + restoreAll);
     await assertDatabase(18, old);
     assert.match(await sql("select rolname from pg_roles"), /^reporting$/m);
   });

@@ -174,7 +174,7 @@ describe("a database got a new volume after the last backup of the state, and al
     await shop.streams();
     await shop.creel("backup", "run");
     const current = { volumes: [`new:${PGDATA}`] };
-    await shop.up(current);
+    await shop.up(current, "--accept-loss=data:data:new");
     await until(
       "its base backup",
       async () => /shop_new .*WAL only to the repository/.test(await shop.creel("backup", "status")),
@@ -203,7 +203,7 @@ describe("a database got a new volume after the last backup of the state, and al
     assert.match(stderr, /Not restored: shop_new.*creel backup restore shop_new/);
     assert.match(stderr, /shop_data can be restored only to .* may have replaced it/);
     await shop.creel("backup", "restore", "shop_new");
-    await shop.up(current);
+    await shop.up(current, "--accept-loss=data:data:new");
     assert.deepEqual(await shop.rows(), [1]);
   });
 });

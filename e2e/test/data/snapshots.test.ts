@@ -101,7 +101,13 @@ describe("data and its copies", function () {
       ]);
       const volumes = Object.fromEntries(Object.values(mounts).map((source) => [source, {}]));
       project.write({ "compose.yaml": JSON.stringify({ services: Object.fromEntries(services), volumes }) });
-      return project.ok("up", "--now", "--prune", "--yes");
+      return project.ok(
+        "up",
+        "--now",
+        "--prune",
+        "--accept-loss=data:data:data2",
+        "--accept-loss=data:data2:data",
+      );
     };
     const names = async (count: number): Promise<string[]> =>
       (await kept(count)).map(({ Name }) => Name).sort();

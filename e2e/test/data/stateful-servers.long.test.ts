@@ -39,7 +39,7 @@ const mongodb = (bind: string, configuration: string): Server => ({
   keys: `
     command: mongod --replSet rs0 ${bind}
     environment: {RELEASE: "$RELEASE"}
-    ports: ["27017:27017"]
+    ports: ["0.0.0.0:27017:27017"]
     volumes: [data:/data/db]
     healthcheck:
       test: >-

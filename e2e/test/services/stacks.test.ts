@@ -120,7 +120,16 @@ describe("stacks", () => {
 
     async function restoreAndPrune(): Promise<void> {
       await cli.ok("service", "scale", "-d", "shop_app=1");
-      const said = await cli.ok("up", "-p", "shop", "-f", compose, "--prune", ...WAIT);
+      const said = await cli.ok(
+        "up",
+        "-p",
+        "shop",
+        "-f",
+        compose,
+        "--prune",
+        "--accept-loss=value:GREETING",
+        ...WAIT,
+      );
       assert.match(said, /^Removing service shop_extra$/m);
       assert.match(said, /Updating service shop_app .*deploy\.replicas from 1 to \d/);
       assert.match(

@@ -9,7 +9,7 @@ const compose = (more = "") => ({
   "compose.yaml": `services:
   db: {image: busybox, command: busybox httpd -f -p 5432, stop_signal: SIGKILL, restart: always, ports: ["5432:5432"], ${more}}`,
 });
-const UP = ["up", "--probation=0s"];
+const UP = ["up", "--probation=0s", "--accept-loss=open:db:5432"];
 
 describe("advice on a cluster and its commands", function () {
   this.timeout(300_000);

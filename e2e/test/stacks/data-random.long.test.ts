@@ -62,8 +62,12 @@ class Life {
     const first = this.#firstSent(client, mounts);
 
     // an update that fits no node would wait for minutes
-    const plan = await client.run(["plan", "up", "--prune"]);
-    const { code, stdout, stderr } = plan.code === 0 ? await client.run(["up", "-q", "--prune"]) : plan;
+    const refusal = await client.run(["plan", "up", "--prune"]);
+    // The edits drop mounts on purpose, and later ones must find the data again.
+    const accept = refusal.stderr.match(/--accept-loss data:\S+/g)?.flatMap((each) => each.split(" ")) ?? [];
+    const plan = accept.length > 0 ? await client.run(["plan", "up", "--prune", ...accept]) : refusal;
+    const { code, stdout, stderr } =
+      plan.code === 0 ? await client.run(["up", "-q", "--prune", ...accept]) : plan;
     this.log.push(stdout + stderr);
     if (code === 0) {
       this.#mounts = mounts;

@@ -224,9 +224,9 @@ describe("the data of a stack", function () {
     });
     await notes.ok("up", "-q");
     const override = join(notes.dir, "compose.override.yaml");
-    writeFileSync(override, 'services: {web: {ports: ["5432:5432"], volumes: ["./src:/app"]}}');
+    writeFileSync(override, 'services: {web: {ports: ["8080:8080"], volumes: ["./src:/app"]}}');
     const told =
-      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +publishing port 5432\/tcp on every node.*\n +\.\/src: uploading .* the upload includes \.env\n/;
+      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +publishing port 8080\/tcp on every node.*\n +\.\/src: uploading .* the upload includes \.env\n/;
     assert.match(await notes.ok("plan", "up"), told);
     const terminal = new Terminal(300, {
       DOCKER_HOST: `unix://${fixture.lab.socket("node1")}`,
@@ -234,10 +234,10 @@ describe("the data of a stack", function () {
     });
     try {
       terminal.type(`cd ${notes.dir}; ${join(root, "bin/creel")} up; echo status $?`);
-      await terminal.shows(/port 5432[\s\S]*Continue\? \[y\/N\]/);
+      await terminal.shows(/port 8080[\s\S]*Continue\? \[y\/N\]/);
       terminal.type("n");
       await terminal.shows(/^status 1$/m);
-      assert.doesNotMatch(await creel(fixture.lab).ok("service", "ls"), /5432/);
+      assert.doesNotMatch(await creel(fixture.lab).ok("service", "ls"), /8080/);
       terminal.type(`clear; ${join(root, "bin/creel")} up --yes -d; echo status $?`);
       await terminal.shows(/^status 0$/m);
     } finally {
@@ -245,7 +245,7 @@ describe("the data of a stack", function () {
     }
     await until("it is sent", () => notes.sh("web", "cat /app/.env"));
     rmSync(override);
-    assert.match(await notes.ok("up", "-q"), /volume notes_src-\w+-sent \(\.\/src\) is no longer mounted by/);
+    assert.match(await notes.fails("up", "-q"), /notes_web would run without its data in volume notes_src-/);
     await notes.ok("down", "--all-volumes", "--force");
   });
 });

@@ -90,32 +90,6 @@ describe("creel up deploys what the user meant", function () {
     assert.match(await shop.ok(...UP, "--no-build"), /WARNING: web, worker: keeping an image/);
   });
 
-  it("puts no empty volume in place of data with --strict, unless --yes is given", async () => {
-    const blog = new Project(fixture.lab, "blog");
-    const withVolume = (name: string, { service = "db", cache = "cache", more = "" } = {}) =>
-      blog.write({
-        "compose.yaml": `services:
-  ${service}: {image: busybox, ${RUNS}, volumes: ["${name}:/data"${more}]}
-  cache: {image: busybox, ${RUNS}, volumes: ["${cache}:/data"], deploy: {labels: {creel.volumes: anywhere}}}
-volumes: {${name === "data" ? "" : "data: {}, "}${name}: {}, ${cache}: {}, logs: {}}`,
-      });
-    const strict = [...UP, "--strict", "--prune"];
-    await withVolume("data").ok(...strict);
-    await blog.sh("db", "echo posts > /data/file");
-    const refusal = /the new volume blog_renamed would replace volume blog_data at \/data[\s\S]*--yes/;
-    assert.match(await withVolume("renamed").fails(...strict), refusal);
-    assert.match(await blog.fails("up", "--dry-run", "--strict"), refusal);
-    assert.match(await withVolume("renamed", { service: "database" }).fails(...strict), refusal);
-    assert.match(await withVolume("renamed", { more: ", data:/elsewhere" }).fails(...strict), refusal);
-    await withVolume("data", { cache: "cache2", more: ", logs:/logs" }).ok(...strict);
-    assert.equal(await blog.sh("db", "cat /data/file"), "posts");
-
-    await withVolume("renamed").ok(...strict, "--yes");
-    assert.equal(await blog.sh("db", "ls /data"), "");
-    await withVolume("data").ok(...strict);
-    assert.equal(await blog.sh("db", "cat /data/file"), "posts");
-  });
-
   it("names unused variables and public ports, and checks Redis without a security warning", async () => {
     const cache = new Project(fixture.lab, "cache").write({
       "compose.yaml": `services:

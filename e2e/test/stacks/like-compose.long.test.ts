@@ -60,7 +60,7 @@ secrets: {key: {external: true}}`,
     const runs = (await tasks("jobs_migrate")).length;
     assert.match(await shop.ok("up", "-q"), /jobs_migrate.*runs before jobs_app/);
     shop.write({ ".env": "TAG=2\nDATA=b" });
-    assert.match(await shop.ok("up", "-q"), /jobs_migrate.*runs after jobs_db/);
+    assert.match(await shop.ok("up", "-q", "--accept-loss=data:a:b"), /jobs_migrate.*runs after jobs_db/);
     assert.equal((await tasks("jobs_migrate")).length, runs + 2);
 
     const [db, app] = [await running("jobs_db"), await running("jobs_app")];

@@ -72,7 +72,7 @@ previews: {context: lab, files: compose.yaml, stack: pr, host: "{name}.preview.i
 volumes: {v: {driver_opts: {type: none, o: bind, device: ${path}}}}`;
     await server.ok(...UP);
     for (const compose of [asVolume, COMPOSE]) {
-      assert.doesNotMatch(await server.write({ "compose.yaml": compose }).ok(...UP), /no longer mounted/);
+      await server.write({ "compose.yaml": compose }).ok(...UP);
       const nodes = await server.ok("service", "ps", "films_app", "--format={{.Node}}");
       assert.deepEqual(new Set(nodes.split("\n")), new Set(["node2"]));
     }

@@ -217,7 +217,7 @@ volumes: {data: {}, old: {external: true, name: blog_archive-202612}}`,
   db: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, volumes: ["${name}:/data", /anonymous]}
 volumes: {${name}: {}}`,
       });
-      await wiki.ok("up", "-q", "--probation", "0s");
+      await wiki.ok("up", "-q", "--probation", "0s", "--accept-loss", "data:pg15:pg17");
     }
     const left = async () => (await volumes()).filter((name) => name.startsWith("wiki"));
     await wiki.ok("down");

@@ -28,7 +28,8 @@ describe("an unknown label", () => {
       sim.service(sim.view.serviceByName("s_web")?.id ?? "", labelled("web:2").spec);
       for (const image of ["web:3", "web:4"]) assert.equal(sim.up([labelled(image)]).state, "completed");
       const { number } = sim.last;
-      for (const image of ["web:5", "web:6"]) sim.up([service("web", image)]);
+      for (const image of ["web:5", "web:6"])
+        sim.up([service("web", image)], { acceptLosses: ["data:data:none"] });
       assert.equal(sim.up([labelled("web:7")]).state, "failed");
       assert.equal(sim.up(undefined, { rollbackTo: number }).state, "completed");
       assert.equal(sim.images("web"), "web:4");

@@ -23,6 +23,7 @@ type More = {
   timeout?: number;
   probation?: number;
   rollbackTo?: number;
+  acceptLosses?: string[];
 };
 
 /** A service of the stack `s`; `after` maps the keys of its dependencies to their conditions. */

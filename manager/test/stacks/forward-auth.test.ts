@@ -64,7 +64,9 @@ describe("the verdict on a release whose forward-auth service", () => {
     it(title, async () => {
       const sim = clusterWith(before);
       await sim.probeFor(1_000);
-      const { state, error, warnings } = await sim.deploy(stack(after));
+      const { state, error, warnings } = await sim.deploy(stack(after), {
+        acceptLosses: ["open:shop.internal:auth"],
+      });
       assert.match(`${state} ${error}${warnings.join()}`, says);
       const { auth, url, web = "app:1" } = state === "failed" ? before : after;
       const label = sim.view.serviceByName("s_web")!.spec.labels["creel.http.forward-auth"];

@@ -42,7 +42,7 @@ describe("jobs of a deployment", () => {
   it("run for a database with another volume, and for one that was created after their last run", () => {
     const sim = new Cluster();
     sim.up(stack());
-    sim.up(stack({ data: "s_two" }));
+    sim.up(stack({ data: "s_two" }), { acceptLosses: ["data:one:two"] });
     assert.deepEqual(runs(sim), [2, 2]);
     sim.request("removeService", sim.view.serviceByName("s_db")?.id);
     sim.run(5_000);

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
+import { runningStack } from "../../src/features/stacks/losses/check.ts";
+import { findLosses } from "../../src/features/stacks/losses/find.ts";
 import { Cluster, service } from "./cluster.ts";
 
 /** A mount, and the directory that a task really writes to through it. */
@@ -67,7 +70,12 @@ function release(current: Version, next: Version): { planned: string; overlapped
       .map(({ slot }) => slot);
     overlapped ||= new Set(slots).size < slots.length;
   };
-  sim.start([after]);
+  const running = runningStack(sim.view, "s");
+  const losses = findLosses(running, {
+    ...running,
+    services: [StackService.fromPartial({ spec: after.spec })],
+  });
+  sim.start([after], { acceptLosses: losses.map(({ name }) => name) });
   sim.runUntil(() => hasEnded(sim.last));
   assert.equal(sim.last.error, "");
   return { planned: `${order}: ${reason}`, overlapped };

@@ -1,5 +1,6 @@
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
 import { StackTargetSchema } from "./stack-records.ts";
+import type { Loss } from "./stacks.ts";
 
 const Flag = maybe(Type.Boolean());
 const Names = maybe(Type.Array(Type.String({ maxLength: 255 })));
@@ -37,6 +38,10 @@ export const RemoveStackSchema = Type.Object({
   /** Volumes that are always retained, such as external ones. */
   KeptVolumes: Names,
   Target: maybe(StackTargetSchema),
+  /** The project's git repository. It is a loss if the stack has only been deployed from others. */
+  Repository: maybe(Type.String({ maxLength: 4_096 })),
+  /** The names of the losses that the removal may cause. */
+  AcceptLosses: maybe(Type.Array(Type.String({ maxLength: 4_096 }))),
 });
 /** The options of a stack removal. */
 export type RemoveStackBody = Static<typeof RemoveStackSchema>;
@@ -46,6 +51,8 @@ export interface RemovalPlan {
   Volumes: { Name: string; NodeID: string; Node: string }[];
   /** The volumes that only `AllVolumes` would remove. */
   Orphans: string[];
+  /** Absent if there are none. The removal is rejected unless all are accepted. */
+  Losses?: Loss[];
   Warnings: string[];
 }
 

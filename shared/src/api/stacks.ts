@@ -27,6 +27,15 @@ const DependencySchema = Type.Object({
   Optional: Flag,
 });
 
+const FallbackSchema = Type.Object({
+  /** `environment.NAME`, `command`, `entrypoint` or `env_file`. */
+  Key: Type.String({ maxLength: 4_096 }),
+  /** The unset variable, or the optional env file that is missing. */
+  Unset: Type.String({ maxLength: 4_096 }),
+});
+/** A key of the compose file that has a default, or nothing, in place of a variable's value. */
+export type Fallback = Static<typeof FallbackSchema>;
+
 const StackServiceSchema = Type.Object({
   /** Refers to networks, secrets and configs by name. */
   Spec: ServiceSpecSchema,
@@ -51,6 +60,10 @@ const StackServiceSchema = Type.Object({
   ExposedPorts: maybe(Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }))),
   /** The settings that the client has left out of `Spec`, each with the cause. They become risks in the status. */
   Ignored: maybe(Type.Array(Type.String({ maxLength: MAX_IGNORED.length }))),
+  /** One that replaces a running value is a loss. */
+  Fallbacks: maybe(Type.Array(FallbackSchema)),
+  /** The container ports that are published on all addresses only because that is the default. Only these can be a loss. */
+  UndeclaredPorts: maybe(Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }))),
 });
 /** A service in the body of a deployment. */
 export type StackService = Static<typeof StackServiceSchema>;
@@ -91,6 +104,8 @@ export const DeploySchema = Type.Object({
   Strict: Flag,
   /** Allows deploying onto Creel's outdated volumes after the stack was migrated back to Docker. */
   AcceptOutdated: Flag,
+  /** The names of the losses that the deployment may cause. Any other loss rejects it. */
+  AcceptLosses: maybe(Type.Array(Type.String({ maxLength: 4_096 }))),
   /** `Services` is only a subset of the stack's services. */
   Partial: Flag,
   /** Other services of the stack that are removed, also with `Partial`. */
@@ -158,6 +173,8 @@ export interface StackPaths {
   Limited?: boolean;
   /** Always true: the manager honours `Strict` in a deployment. */
   SupportsStrict: boolean;
+  /** The manager checks deployments for losses, and honours `AcceptLosses`. */
+  ChecksLosses?: boolean;
   /** The build nodes, in order of preference. `Problem`: why one cannot build now. */
   BuildNodes: { ID: string; Hostname: string; Problem?: string }[];
   /** Always empty: every manager can run deployments. */
@@ -177,6 +194,18 @@ export interface StackChange {
   Details: string[];
   /** The differences as compose keys, such as `environment.DEBUG`. Absent if none were recorded. */
   Keys?: string[];
+}
+
+/** Something that a change to a stack would lose or expose. */
+export interface Loss {
+  Kind: "data" | "value" | "open" | "project";
+  /** Identifies the change in `AcceptLosses`, and in the label `creel.accept-loss`. */
+  Name: string;
+  Service?: string;
+  Text: string;
+  /** How to avoid it. */
+  Advice: string;
+  Accepted: boolean;
 }
 
 /** The progress of one service in a deployment. */
@@ -224,6 +253,8 @@ export interface Deployment {
   /** After a rollback: whether the stack's sites work. Absent if they were not watched. */
   SitesAfterRollback?: "checking" | "restored" | "failing";
   Changes: StackChange[];
+  /** Absent if there are none. One that is not accepted has made it fail at its start. */
+  Losses?: Loss[];
   Steps: DeploymentStep[];
   /** Why it has failed, with file and line. */
   Error?: string;
@@ -249,6 +280,8 @@ export interface StackPlan extends PlanResponse {
   /** The resolved policies, by service name. */
   Policies: Record<string, PolicyFact[]>;
   Changes: StackChange[];
+  /** Absent if there are none. The deployment is rejected unless all are accepted. */
+  Losses?: Loss[];
 }
 
 /** The REST routes of stacks. */

@@ -473,6 +473,10 @@ export const ERRORS = {
     ...INVALID,
     text: "nothing was deployed, because --strict found settings without effect:{settings}",
   },
+  loss_not_accepted: {
+    ...PRECONDITION,
+    text: "nothing was changed, because this would lose or expose something:{losses}",
+  },
   host_access_denied: {
     ...INVALID,
     status: 403,

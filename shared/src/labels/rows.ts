@@ -246,6 +246,12 @@ export const OTHER_LABELS = {
       "The [risks](problems.md#accept-a-risk) that are deliberate, such as `one-replica,no-check`. On the cluster, `creel swarm update --accept-risk` sets it.",
     default: "none",
   },
+  "creel.accept-loss": {
+    value: list,
+    meaning:
+      "The [losses](../deploy/losses.md) that a deployment may cause, by the names in its error, such as `data:db17:db18`.",
+    default: "none",
+  },
   "creel.stacks": {
     value: list,
     on: ["service", "network", "secret", "config"],

@@ -72,6 +72,8 @@ interface SpecPolicy extends RecoveryPolicy {
 
   /** The risks that are deliberate for this service. */
   acceptedRisks: RiskKind[];
+  /** The names of the losses that a deployment may cause. */
+  acceptedLosses: string[];
   /** A label overrides its inferred role or dependencies. */
   hasOverrides: boolean;
   /** The services that its labels name, which should exist. */
@@ -194,6 +196,7 @@ function resolveSpec(settings: Settings, spec: PolicySpec): SpecPolicy {
     members: settings.resolve("members", () => resolveMembers(settings, spec)),
     affinities: settings.resolve("affinity", () => resolveAffinities(settings, spec)) ?? [],
     acceptedRisks: settings.get("creel.accept-risks") ?? [],
+    acceptedLosses: settings.get("creel.accept-loss") ?? [],
     hasOverrides: (settings.get("creel.role") ?? settings.get("creel.depends-on")) !== undefined,
     references: referencesOf(settings),
     issues: settings.issues,

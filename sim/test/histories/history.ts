@@ -50,6 +50,9 @@ export function optionsOf({ words }: Step): Map<string, string> {
   return new Map(words.filter((word) => word.startsWith("--")).map((word) => splitPair(word.slice(2))));
 }
 
+/** Whether the command accepts the loss with this name. */
+export const accepts = ({ words }: Step, loss: string): boolean => words.includes(`--accept-loss=${loss}`);
+
 /** The arguments of a command, without its name and options. */
 export function argumentsOf(step: Step): string[] {
   return step.words.slice(isCommand(step, "up", "down") ? 2 : 3).filter((word) => !word.startsWith("--"));

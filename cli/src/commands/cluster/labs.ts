@@ -10,9 +10,8 @@ import { forEachName } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { LAB_DIR_KEY } from "../../rest/lab-context.ts";
 
-/** The metadata key that marks the context of a lab; its value is the lab's folder. */
-const LAB_DIR_KEY = "CreelLab";
 const DEFAULT_NAME = "lab";
 
 interface UpOptions {

@@ -1,5 +1,6 @@
 import type { RemoveStackBody } from "@creel/shared/api/procedures";
 import { invalid } from "@creel/shared/errors";
+import { refuseLosses } from "@creel/shared/losses";
 import { validStackName } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -21,13 +22,15 @@ import {
   targetOf,
 } from "./files.ts";
 import { volumesOfOtherEnvironments } from "./isolation.ts";
+import { acceptLossOption, askAboutLosses, type LossOptions } from "./losses.ts";
 import { findPreview, previewDown, refuseAlias } from "./preview.ts";
 import { planRemoval, removeStack } from "./remove.ts";
 import { removeServices, servicesToRemove } from "./remove-services.ts";
-import { confirmOnTerminal, projectMismatchWarning, sourceOf } from "./summary.ts";
+import { confirmOnTerminal, otherFolderWarning, sourceOf } from "./summary.ts";
 
 type DownOptions = FileOptions &
   MigrationOptions &
+  LossOptions &
   DryRunOptions & {
     toDocker?: boolean;
     detach?: boolean;
@@ -49,8 +52,9 @@ export function down(command: Command, bind: Bind): void {
         "like --volumes, including those of mounted paths and those that the stack no longer declares",
       ).implies({ volumes: true }),
     )
-    .option("--force", "do not ask before removing volumes or another project's stack")
+    .option("--force", "do not ask before removing volumes; this accepts no loss")
     .addOption(new Option("-y, --yes", "same as --force").implies({ force: true }))
+    .addOption(acceptLossOption())
     .option("--json", "with --dry-run or --preview: print JSON")
     .addOption(new Option("--remove-orphans").hideHelp())
     .action(bind(run));
@@ -86,7 +90,7 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
     o.project === undefined || (o.volumes && o.file) ? loadFiles(context, o, { namesOnly: true }) : undefined;
   const name = files ? await stackName(context, files, o.project) : validStackName(o.project!);
   await refuseUnnamedEnvironment(context, name, o);
-  if (files && o.project === undefined && !o.force) await checkProject(context, name, files, o);
+  const project = files && o.project === undefined ? await checkProject(context, name, files, o) : {};
   if (o.toDocker) return await toDocker(context, name, { ...o, yes: o.force });
   if (services.length > 0 && o.dryRun) {
     const found = await servicesToRemove(context, name, services);
@@ -104,6 +108,7 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
     Target: targetOf(context, o),
     ...(o.volumes && volumeRemovalFields(context, name, files)),
     AllVolumes: o.allVolumes,
+    ...project,
   };
   if (o.dryRun)
     return showRemoval(
@@ -149,17 +154,27 @@ function volumeRemovalFields(
   };
 }
 
-/** Warns and asks for confirmation if the stack may belong to another project with the same directory name. */
+/**
+ * Asks the managers whether the stack belongs to another project with the same name, also before the removal of single services.
+ * Returns the fields with which they check the removal itself.
+ */
 async function checkProject(
   context: Context,
   name: string,
   files: LoadedStack,
-  o: DryRunOptions,
-): Promise<void> {
+  o: DownOptions,
+): Promise<Pick<RemoveStackBody, "Repository" | "AcceptLosses">> {
   const { client, warn } = context;
-  const found = await fetchStackPaths(client, name);
-  const difference = projectMismatchWarning(name, found.Memory.Source, sourceOf(files, context));
-  if (!difference) return;
-  warn(`WARNING: ${difference}`);
-  if (!o.dryRun) await confirmOnTerminal(`This removes services of stack ${name}.`);
+  const source = sourceOf(files, context);
+  const fields = { Repository: source.Repository, AcceptLosses: o.acceptLoss ?? [] };
+  const [{ Losses = [] }, paths] = await Promise.all([
+    planRemoval(context, name, fields),
+    o.force ? undefined : fetchStackPaths(client, name),
+  ]);
+  const warning = otherFolderWarning(name, paths?.Memory.Source, source);
+  if (warning) warn(`WARNING: ${warning}`);
+  if (warning && !o.dryRun) await confirmOnTerminal(`This removes services of stack ${name}.`);
+  const answered = await askAboutLosses(context, async () => Losses, { yes: o.force || o.dryRun });
+  refuseLosses(Losses.filter(({ Name }) => !answered.includes(Name)));
+  return { ...fields, AcceptLosses: [...fields.AcceptLosses, ...answered] };
 }

@@ -20,6 +20,7 @@ import { loadWithEnv } from "./env-values.ts";
 import { type FileOptions, projectOf, targetOf } from "./files.ts";
 import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
+import { type LossOptions, sendAcceptingLosses } from "./losses.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
 import type { PreparedDeployment } from "./prepared.ts";
 import { openPreview, previewBody } from "./preview.ts";
@@ -30,7 +31,9 @@ import { inspectServices, queryNodePaths } from "./up/inspect.ts";
 import { sendValues } from "./up/values.ts";
 
 /** The options that choose the spec. */
-export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
+export type RunSpecOptions = FileOptions &
+  LossOptions &
+  Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
 
 /**
  * Loads the compose files if they define service `key`. Returns undefined with `--project` alone, which may name a stack
@@ -110,7 +113,7 @@ async function specOfFiles(
   // The managers check this only for deployments.
   if (!existing.includes(own.Spec.Name))
     refuseDroppedIsolation([{ service: own.Spec.Name, wanted: own.Ignored ?? [], running: [] }]);
-  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context));
+  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context), o);
   const { ContainerSpec: container, Placement: placement = {} } = own.Spec.TaskTemplate;
   // No deployment may have recorded where the task's directories are.
   for (const { users, record } of cluster.resolvedPaths.values())
@@ -130,6 +133,7 @@ async function deployMissing(
   own: string,
   prepared: PreparedDeployment,
   source: StackSource,
+  o: LossOptions,
 ): Promise<void> {
   const { body, objects, values } = prepared;
   const lacking = <T extends { Name?: string | null }>(all: T[] | null | undefined, names: string[]): T[] =>
@@ -152,19 +156,24 @@ async function deployMissing(
   );
   const summary = summaryOf(stack, { ...prepared, services, body: { ...body, Partial: true } }, source, []);
   await confirmSummary(context, headingOf(stack, await describeCluster(context.client), source), summary, {});
-  const { Deployment, Warnings } = await context.client.call("POST /creel/stacks/:name/deploy", {
-    params: { name: stack },
-    body: {
-      ...body,
-      ...missing,
-      Partial: true,
-      Target: targetOf(context, { project: stack }),
-      Record: recordOf(prepared, source),
-      Values: await sendValues(context, values),
-      Author: author(),
-      Preview: previewBody(context, { isOpen: true }),
-    },
-  });
+  const params = { name: stack };
+  const request = {
+    ...body,
+    ...missing,
+    Partial: true,
+    Target: targetOf(context, { project: stack }),
+    Record: recordOf(prepared, source),
+    Values: await sendValues(context, values),
+    Author: author(),
+    Preview: previewBody(context, { isOpen: true }),
+  };
+  const { Deployment, Warnings } = await sendAcceptingLosses(
+    context,
+    (AcceptLosses) =>
+      context.client.call("POST /creel/stacks/:name/deploy", { params, body: { ...request, AcceptLosses } }),
+    () => context.client.call("POST /creel/stacks/:name/plan", { params, body: request }),
+    o,
+  );
   // Stdout is reserved for the task's output.
   for (const warning of Warnings) context.warn(warning);
   for (const { Kind, Name } of Deployment.Changes) context.warn(`Creating ${Kind} ${Name}`);

@@ -25,6 +25,7 @@ import { portConfigs } from "../service/spec.ts";
 import { stacksWithValues } from "./env-values.ts";
 import { type CommandOptions, commandOptions, hasTerminal } from "./exec.ts";
 import { pullOption } from "./images.ts";
+import { acceptLossOption } from "./losses.ts";
 import { withMounts } from "./run-mounts.ts";
 import { filesInUse, type RunSpecOptions, specToRun } from "./run-spec.ts";
 import { openedPorts } from "./summary.ts";
@@ -76,6 +77,7 @@ export function run(command: Command, bind: Bind): void {
     .addOption(new Option("--rm").hideHelp())
     .option("--no-deps", "do not deploy missing dependencies")
     .addOption(pullOption())
+    .addOption(acceptLossOption())
     .on("option:project", (value: string) => {
       if (value.includes(":"))
         throw invalid(`-p is the project name: to publish a port, use --publish ${value}`);

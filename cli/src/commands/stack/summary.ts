@@ -6,6 +6,8 @@ import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { isWithin } from "@creel/shared/data-files";
+import { DATABASE_PORTS } from "@creel/shared/databases";
+import { repositoryName } from "@creel/shared/losses";
 import { classifyMount } from "@creel/shared/mount-kinds";
 import { factsIn } from "@creel/shared/service-facts";
 import type { LoadedStack } from "../../compose/load.ts";
@@ -76,17 +78,19 @@ export async function describeCluster(client: Client): Promise<string> {
 }
 
 /**
- * Returns a warning if the stack may have been last deployed from another project. Checkouts of one repository count as one
- * project.
+ * Returns a warning if the stack was last deployed from another folder of this repository or, without git, from another directory.
+ * Another repository is a loss, which the managers check.
  */
-export function projectMismatchWarning(
+export function otherFolderWarning(
   stack: string,
   last: StackSource | undefined,
   own: StackSource,
 ): string | undefined {
   if (!last) return undefined;
   const key = last.Repository && own.Repository ? "Repository" : "Folder";
-  return last[key] === own[key]
+  const isOtherRepository =
+    key === "Repository" && repositoryName(last[key] ?? "") !== repositoryName(own[key] ?? "");
+  return last[key] === own[key] || isOtherRepository
     ? undefined
     : `stack ${stack} was last deployed from ${last[key]}, and this is ${own[key]}: if it is another project, give it its own stack with --project NAME`;
 }
@@ -111,7 +115,7 @@ export function summaryOf(
   const isUnrelated =
     !last && !prepared.body.Partial && current.length > 0 && untouched.length === current.length;
   const Differences = [
-    projectMismatchWarning(stack, last, source),
+    otherFolderWarning(stack, last, source),
     isUnrelated &&
       `stack ${stack} currently runs different services (${current.map(({ Name }) => Name).join(", ")}): if this is another project, give it its own stack with --project NAME`,
     last &&
@@ -123,33 +127,36 @@ export function summaryOf(
   const Data = [
     ...prepared.resolvedPaths.flatMap(({ notices }) => notices),
     ...unmountedData(
-      current,
+      current.filter(({ Name }) => removed.includes(Name)),
       [...desired, ...untouched.filter(({ Name }) => !removed.includes(Name))],
       prepared,
     ),
   ];
-  const isHardToUndo =
-    Data.some(({ Kind }) => Kind !== "not sent") || (current.length > 0 && Ports.length > 0);
+  // The managers ask about a database's port.
+  const opensPort = current.length > 0 && openedPorts(current, desired, DATABASE_PORTS).length > 0;
+  const isHardToUndo = opensPort || Data.some(({ Kind }) => Kind !== "not sent" && Kind !== "left behind");
   return { Differences, Ports, Data, NeedsConsent: Differences.length > 0 || isHardToUndo };
 }
 
-/** Describes each port that is published in `desired` but not in `current`. */
-export function openedPorts(current: Spec[], desired: Spec[]): string[] {
+/** Describes each port that is published in `desired` but not in `current`, apart from the container ports in `except`. */
+export function openedPorts(current: Spec[], desired: Spec[], except: readonly number[] = []): string[] {
   const textsOf = ({ Name, EndpointSpec }: Spec) =>
-    (EndpointSpec?.Ports ?? []).map(({ PublishedPort, TargetPort, Protocol, PublishMode, HostIP }) => {
-      const port = PublishedPort
-        ? `port ${PublishedPort}/${Protocol || "tcp"}`
-        : `a free ${Protocol || "tcp"} port`;
-      const nodes = PublishMode === "host" ? "the tasks' nodes" : "every node";
-      return `publishing ${port} on ${nodes}${HostIP ? ` at ${HostIP}` : ""} (to ${Name}:${TargetPort})`;
-    });
+    (EndpointSpec?.Ports ?? [])
+      .filter(({ TargetPort }) => !except.includes(TargetPort ?? 0))
+      .map(({ PublishedPort, TargetPort, Protocol, PublishMode, HostIP }) => {
+        const port = PublishedPort
+          ? `port ${PublishedPort}/${Protocol || "tcp"}`
+          : `a free ${Protocol || "tcp"} port`;
+        const nodes = PublishMode === "host" ? "the tasks' nodes" : "every node";
+        return `publishing ${port} on ${nodes}${HostIP ? ` at ${HostIP}` : ""} (to ${Name}:${TargetPort})`;
+      });
   const open = new Set(current.flatMap(textsOf));
   return desired.flatMap(textsOf).filter((text) => !open.has(text));
 }
 
-/** Finds the volumes and data directories that are in use now, but that no service will mount after the deployment. */
+/** Finds the data that removed services and `--reset-path` leave behind. For a service that stays, that is a loss. */
 function unmountedData(
-  current: Spec[],
+  removed: Spec[],
   after: Spec[],
   { memory, resolvedPaths }: PreparedDeployment,
 ): DataNotice[] {
@@ -164,7 +171,7 @@ function unmountedData(
           (placeOf(each).length > 1 && isWithin(placeOf(each), placeOf(mount))),
       );
   const recorded = memory.Paths.filter(({ Kind }) => Kind !== "configuration");
-  const texts = current.flatMap((spec) =>
+  const texts = removed.flatMap((spec) =>
     mountsOf(spec).flatMap((mount) => {
       const { Type, Source, ReadOnly } = mount;
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;

@@ -27,7 +27,7 @@ export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: 
  */
 export function deployedServices(
   specs: StackSpecs,
-  { model, positions, ignored }: LoadedStack,
+  { model, positions, ignored, fallbacks }: LoadedStack,
   keys: string[],
   resolvedPaths: ReadonlyMap<string, ResolvedPath>,
   values: Values,
@@ -65,6 +65,7 @@ export function deployedServices(
       Ignored: [...ignored]
         .filter(([path]) => `${path}.`.startsWith(`services.${key}.`))
         .map(([, text]) => text.slice(0, MAX_IGNORED.length)),
+      Fallbacks: fallbacks?.get(key),
       MayKeepRunning: isJob && role.isGuess,
       MayEnd: role.mayEnd && !service.restart && !service.deploy?.restart_policy,
       ExposedPorts: isJob ? undefined : exposedPorts(service),

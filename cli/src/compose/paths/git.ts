@@ -1,9 +1,9 @@
 // Queries the project's git repository. Without git or a repository, the results are empty or undefined.
 import { spawnSync } from "node:child_process";
+import { SUBDIRECTORY_SEPARATOR } from "@creel/shared/losses";
 import { debug } from "../../debug.ts";
 
 const TIMEOUT_MS = 10_000;
-const SUBDIRECTORY_SEPARATOR = ", folder ";
 
 function git(folder: string, args: string[], input = ""): string | undefined {
   const options = { cwd: folder, input, encoding: "utf8", timeout: TIMEOUT_MS, maxBuffer: 64 << 20 } as const;

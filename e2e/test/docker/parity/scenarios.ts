@@ -163,7 +163,7 @@ export async function deployments(side: Side): Promise<void> {
     "with a slow start": await deployed,
     "with a changed network": await deploy({}, { networks: { default: { internal: true } } }),
   });
-  await up(side, { app: {} });
+  await up(side, { app: { deploy: { labels: { "creel.accept-loss": "data:named:none" } } } });
   await side.ok("down", "-v");
   side.note("down -v", {
     "undeclared volume": await side.docker.ok("volume", "ls", "-q", `--filter=name=${side.name}_named`),

@@ -4,6 +4,8 @@ import { type Procedure, type RemoveStack, StackRemoval } from "@creel/shared/ge
 import { ABSENT, write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
+import { recordOf } from "@creel/shared/kinds/stack-record";
+import { refuseLosses, removalLosses } from "@creel/shared/losses";
 import { withStoredDeclarations } from "@creel/shared/owners";
 import { validStackName } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
@@ -14,8 +16,10 @@ import { objectsOf } from "./objects.ts";
 import { REMOVAL } from "./steps.ts";
 
 /** Starts removing a stack, and deletes its deployments. If a running removal covers the request, returns that instead. */
-export function removeStack({ stack, volumes, target }: RemoveStack, { view }: RequestContext): Proposal {
+export function removeStack(request: RemoveStack, { view }: RequestContext): Proposal {
+  const { stack, volumes, target } = request;
   checkTarget(view, validStackName(stack), target);
+  refuseLosses(removalLosses(recordOf(view, stack), request));
   const earlier = removalsOf(view, stack);
   const same = earlier.find((each) => isBlocking(each) && (each.removal?.selection || !volumes));
   if (same) return { actions: [], id: same.id, warnings: [] };

@@ -6,6 +6,7 @@ import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { repositoriesOf } from "@creel/shared/losses";
 import { expandedUsesOf } from "@creel/shared/owners";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import type { Loop } from "../../orchestration/loops/mod.ts";
@@ -45,6 +46,7 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
     id: stack,
     paths: [...paths.values()],
     source: sourceAfter(view, request),
+    repositories: [...new Set([recordOf(view, stack), record].flatMap(repositoriesOf))],
     ...mountedVolumes(view, stack, content),
   });
   return isDeepStrictEqual(next, stored && StackRecord.fromPartial({ ...stored, meta: undefined }))

@@ -34,6 +34,7 @@ import { cancel } from "./cancel.ts";
 import { diffDeployment, filesOf, valuesOf } from "./changes.ts";
 import { preemptsQueue, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
+import { checkRequestedLosses } from "./losses/check.ts";
 import { isChangedManually } from "./manual-changes.ts";
 import { checkNotMigrating, checkNotOutdated } from "./migrations.ts";
 import { checkNetworks } from "./networks.ts";
@@ -76,6 +77,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   const deployed = content.services.filter((each) => !scope.untouched.includes(nameOf(each)));
   checkPorts(view, deployed, scope.remove);
   checkStackCallees(deployed, view);
+  const losses = checkRequestedLosses(view, request, scope, content);
 
   const last = history.at(-1);
   const number = (last?.number ?? 0) + 1;
@@ -92,6 +94,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
       ? request.commit
       : history.find((each) => each.number === scope.rollbackTo)?.commit,
     ...scope,
+    ...losses,
     recreate: [...new Set(request.recreate).intersection(new Set(content.services.map(nameOf)))],
     content: stored.id,
     state: "queued",
@@ -100,7 +103,11 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
   const { changes, steps, warnings } = diffDeployment({ view, deployment, content }, readValue);
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
-  const isSame = last !== undefined && areEquivalent(contentOf(view, last.content), content);
+  // An equivalent deployment from another repository is recorded too, with the loss that it accepts.
+  const isSame =
+    last !== undefined &&
+    !losses.losses.some(({ kind }) => kind === "project") &&
+    areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (isSame && open.includes(last) && request.recreate.length === 0) {
     const isAsUrgent = !isFirst || (preemptsQueue(last) && last.immediate === immediate);
@@ -145,7 +152,7 @@ export function forgetStack(stack: string, { view }: RequestContext): Proposal {
   return { actions: writeIfAny(writes), id: stack, warnings: [] };
 }
 
-/** Compares contents, ignoring compose line numbers, ignored keys and build inputs that changed no image. */
+/** Compares contents, ignoring compose line numbers, ignored keys, fallbacks and build inputs that changed no image. */
 function areEquivalent(a: StackContent, b: StackContent): boolean {
   const meaning = (content: StackContent) =>
     contentValue("", {
@@ -155,6 +162,8 @@ function areEquivalent(a: StackContent, b: StackContent): boolean {
         origin: "",
         buildInputs: "",
         ignored: [],
+        fallbacks: [],
+        undeclaredPorts: [],
         ownImage: undefined,
         hasRun: undefined,
       })),

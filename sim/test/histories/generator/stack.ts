@@ -22,6 +22,17 @@ function edit(d: Draft, key: string, keys: string): void {
   d.add(`${d.user()}: edit ${key} ${keys}`);
 }
 
+/** An option that accepts the loss, or one that must not, or none. */
+function accepting(d: Draft, loss: string): string {
+  return d.pick(`--accept-loss=${loss}`, `--accept-loss=${loss}`, "--accept-loss=value:OTHER", "");
+}
+
+/** Deploys a change with a loss. It is accepted in the end, so that it does not block the rest of the history. */
+function deployLoss(d: Draft, loss: string): void {
+  if (d.chance(0.6)) d.creel(`up ${d.pick("", "--yes", "--accept-loss=data:other:none")}`);
+  d.creel(`up --accept-loss=${loss}`);
+}
+
 function addServer(d: Draft, key: string, keys: string): void {
   const options = d.some(
     0.2,
@@ -101,7 +112,8 @@ function deploySlowServer(d: Draft): void {
 }
 
 function removeFromOtherProject(d: Draft): void {
-  d.add("bob: origin other/shop", "bob: creel down", "bob: origin team/shop", "alice: creel up");
+  const command = `${d.pick("down", "down", "down --yes", "up --prune")} ${accepting(d, "project:git.example/other/shop")}`;
+  d.add("bob: origin other/shop", `bob: creel ${command}`, "bob: origin team/shop", "alice: creel up");
 }
 
 function protect(d: Draft): void {
@@ -112,7 +124,8 @@ function protect(d: Draft): void {
     "deploy.labels.creel.allow=10.0.0.0/8",
   );
   edit(d, "web", `${SITE} ${label}`);
-  if (d.chance(0.4)) deployBadRelease(d);
+  if (label === `${ALLOW}=`) deployLoss(d, "open:shop.example:allow");
+  else if (d.chance(0.4)) deployBadRelease(d);
   else d.creel("up");
   if (d.chance(0.3)) d.creel("stack rollback");
 }
@@ -126,8 +139,10 @@ function isolate(d: Draft): void {
 
 function changeValue(d: Draft): void {
   const user = d.user();
-  d.add(`${user}: dotenv ${d.some(0.6, `SECRET_KEY=secret${d.serial()}`)}`, `${user}: creel up`);
+  const value = d.some(0.6, `SECRET_KEY=secret${d.serial()}`);
+  d.add(`${user}: dotenv ${value}`, `${user}: creel up ${value ? "" : accepting(d, "value:SECRET_KEY")}`);
   if (d.chance(0.4)) d.creel("stack rollback");
+  if (!value && d.chance(0.8)) d.add(`${user}: dotenv SECRET_KEY=secret0`);
 }
 
 function deployOlderCheckout(d: Draft): void {
@@ -194,8 +209,13 @@ export const DATA_STEPS: Weighted[] = [
   [
     3,
     (d) => {
-      edit(d, "db", `volumes=data${d.serial()}:/data`);
-      d.creel("up");
+      const old = d.lines
+        .join("\n")
+        .match(/(?<=edit db .*volumes=)\w+/g)
+        ?.at(-1);
+      const next = `data${d.serial()}`;
+      edit(d, "db", `volumes=${next}:/data`);
+      deployLoss(d, `data:${old}:${next}`);
       d.pick(
         deployOlderCheckout,
         prune,
@@ -246,7 +266,7 @@ export const DATA_STEPS: Weighted[] = [
     1,
     (d) => {
       edit(d, "db", "ports=5432:5432");
-      d.creel("up");
+      deployLoss(d, "open:db:5432");
     },
   ],
 ];

@@ -1,5 +1,5 @@
 // Guarantee 5: a service keeps its data, and no prune removes data that it has left behind.
-import { argumentsOf, isCommand, optionsOf } from "../history.ts";
+import { accepts, argumentsOf, isCommand, optionsOf } from "../history.ts";
 import type { Observation, Round } from "../observation.ts";
 import type { Replica } from "../programs.ts";
 import { type Checker, isInStack, keyOf, nameOf, replicasOf } from "./facts.ts";
@@ -40,9 +40,7 @@ export function data(): Checker {
             );
     }
     const isAccepted = steps.some(
-      (step) =>
-        isCommand(step, "backup restore", "volume adopt") ||
-        ["accept-loss", "mount-add"].some((option) => optionsOf(step).has(option)),
+      (step) => isCommand(step, "backup restore", "volume adopt") || optionsOf(step).has("mount-add"),
     );
     for (const replica of round.started.filter(({ listensAt }) => Number.isFinite(listensAt))) {
       const { service: name, data: own } = replica;
@@ -54,7 +52,9 @@ export function data(): Checker {
       // Docker's services have a volume on each node
       const isShared = isInStack(name) || (service !== undefined && replicasOf(service) === 1);
       if (!isShared) damaged.add(name);
-      if (expected === undefined || isAccepted || damaged.has(name)) continue;
+      const [from, to] = [last?.data, own].map((each) => (each ? keyOf(each.volume) : "none"));
+      const isNamed = steps.some((step) => accepts(step, `data:${from}:${to}`));
+      if (expected === undefined || isAccepted || isNamed || damaged.has(name)) continue;
       const isLost = !own?.found.includes(expected);
       report(
         causeOf(round, replica, last),

@@ -1,5 +1,5 @@
 // Guarantee 6: no deployment or rollback removes a site's protection or a variable's value.
-import { isCommand, optionsOf } from "../history.ts";
+import { accepts, isCommand } from "../history.ts";
 import type { ObservedService, Outcome } from "../observation.ts";
 import { type Checker, isStackCommand, keyOf, lastingServices, scopeOf, stepsOn } from "./facts.ts";
 import { newDeployments } from "./releases.ts";
@@ -21,11 +21,15 @@ export function protections(): Checker {
   const origins = new Set<string>();
   return (round, report) => {
     const [step, second] = round.steps.filter(isStackCommand);
-    const isForeign = step !== undefined && origins.size > 0 && !origins.has(step.checkout.origin);
+    const isForeign = (each: Outcome): boolean =>
+      origins.size > 0 &&
+      !origins.has(each.checkout.origin) &&
+      !accepts(each, `project:git.example/${each.checkout.origin}`);
+    const isRefusable = step !== undefined && isForeign(step);
     for (const each of round.steps)
-      if (isCommand(each, "up") && !isForeign) origins.add(each.checkout.origin);
-    if (!step || second || optionsOf(step).has("accept-loss")) return;
-    if (isForeign && isCommand(step, "up", "down")) {
+      if (isCommand(each, "up") && !isForeign(each)) origins.add(each.checkout.origin);
+    if (!step || second) return;
+    if (isRefusable && isCommand(step, "up", "down")) {
       const removed = [...round.before.services.keys()].filter(
         (name) => !round.after.services.has(name) && stepsOn(round, name).length === 1,
       );
@@ -49,14 +53,22 @@ export function protections(): Checker {
         (each) => each.Service === name && each.State === "undone",
       );
       if (isSite(before) && !isOpen(before))
-        report(`6-site-opened-by-${command}`, isOpen(after) && `${name} is open`);
+        report(
+          `6-site-opened-by-${command}`,
+          isOpen(after) &&
+            !accepts(step, `open:${after.Spec.Labels?.["creel.http.hosts"]}:allow`) &&
+            `${name} is open`,
+        );
       else if (command === "up" && keys[`deploy.labels.${ALLOW}`] && isUndone)
         report("6-site-opened-by-failure", isOpen(after) && `${name} is open again`);
       else if (command === "up" && keys["deploy.labels.creel.allow"] && !before.Spec.Labels?.["creel.allow"])
         report("6-mistyped-protection", step.exitCode === 0 && isOpen(after) && `${name} is open`);
       if (keys.image?.startsWith("postgres") && !isPublic(before) && command === "up")
-        report("6-database-published", isPublic(after) && `${name} is public`);
-      if (secretOf(before) !== undefined)
+        report(
+          "6-database-published",
+          isPublic(after) && !accepts(step, `open:${keyOf(name)}:5432`) && `${name} is public`,
+        );
+      if (secretOf(before) !== undefined && !accepts(step, `value:${VARIABLE}`))
         report(`6-value-lost-by-${command}`, whyValueLost(step, before, after));
     }
   };

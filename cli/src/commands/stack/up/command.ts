@@ -9,6 +9,7 @@ import { waitOptions } from "../../service/wait.ts";
 import { migrationOptions, refuseMigrationOptions } from "../docker/options.ts";
 import { collectFiles, projectOptions } from "../files.ts";
 import { pullOption } from "../images.ts";
+import { acceptLossOption } from "../losses.ts";
 import { findPreview } from "../preview.ts";
 import { probationOption } from "../probation-option.ts";
 import { reportOptions } from "../report/outcome.ts";
@@ -34,15 +35,13 @@ function deployOptions(command: Command): Command {
       "--now",
       "emergency deployment: cancel earlier deployments, skip the probation and never roll back",
     )
-    .option(
-      "--strict",
-      "fail without deploying if a setting cannot take effect, or an empty volume would replace data",
-    )
+    .option("--strict", "fail without deploying if a setting cannot take effect")
     .option("--build", "also build services that have both build and image")
     .option("--no-build", "do not build images")
     .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
     .addOption(when.choices(["always", "changed", "never"]))
-    .option("-y, --yes", "do not ask for confirmation")
+    .option("-y, --yes", "do not ask for confirmation; this accepts no loss")
+    .addOption(acceptLossOption())
     .option(
       "--overwrite <path>",
       "overwrite the cluster's copy of this directory with your local files, including deletions",

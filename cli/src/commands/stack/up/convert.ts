@@ -19,6 +19,7 @@ import { Credentials } from "../../../config/credentials.ts";
 import type { Context } from "../../../context.ts";
 import { dropHostAccess } from "../host-access.ts";
 import { checkEnvironmentIsolation } from "../isolation.ts";
+import { undeclaredPorts } from "../losses.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 import { keepProxiedAddresses } from "./addresses.ts";
 import type { Images } from "./build.ts";
@@ -59,6 +60,9 @@ export async function convert(
     foreign,
     preserveAnonymousVolumes,
   );
+  // A migration publishes only what Docker has published.
+  if (!cluster.takeover)
+    for (const each of declared) each.UndeclaredPorts = undeclaredPorts(context, stack, each.key);
   if (!o.isLikeDocker) keepProxiedAddresses(name, stack, declared);
   const services = await withImagesAndHooks(selection, declared, images);
   if (o.resolveImage !== "never" && !o.isLikeDocker)

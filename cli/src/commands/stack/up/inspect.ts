@@ -59,6 +59,10 @@ export async function inspect(
   const heading = headingOf(name, await requests.cluster, source);
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
+  if (!paths.ChecksLosses)
+    context.warn(
+      "WARNING: the manager runs an older release, which does not check deployments for losses and ignores --accept-loss: see creel cluster upgrade",
+    );
   if (!o.isPlan) await openPreview(context, name, stack);
 
   const takeover = o.fromDocker ? await inspectDocker(context, name, stack, o) : undefined;

@@ -1,6 +1,7 @@
 import type { ResolvePathsOptions } from "../../../compose/paths/resolve.ts";
 import type { MigrationOptions } from "../docker/options.ts";
 import type { FileOptions } from "../files.ts";
+import type { LossOptions } from "../losses.ts";
 import type { ReportOptions } from "../report/outcome.ts";
 import type { BuildOptions } from "./compose-builds.ts";
 
@@ -9,6 +10,7 @@ export type UpOptions = FileOptions &
   ReportOptions &
   ResolvePathsOptions &
   BuildOptions &
+  LossOptions &
   MigrationOptions & {
     prune?: boolean;
     removeOrphans?: boolean;

@@ -16,7 +16,6 @@ import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { checkOrphans, orphansOf, pruneFields } from "./orphans.ts";
-import { refuseReplacedData } from "./replaced-data.ts";
 
 /** A deployment request, and the summary to show before it is sent. */
 export interface Plan {
@@ -49,9 +48,6 @@ export async function plan(
   const ExternalVolumes = Object.entries(stack.model.volumes).flatMap(([key, volume]) =>
     volume.external ? (volume.name ?? key) : [],
   );
-  // A preview's data is disposable.
-  if (o.strict && !o.yes && !context.environment?.preview)
-    await refuseReplacedData(context, prepared, removed, ExternalVolumes);
   const summary = summaryOf(
     name,
     prepared,
@@ -72,6 +68,7 @@ export async function plan(
     Probation: o.probation,
     Now: o.now,
     Strict: o.strict,
+    AcceptLosses: o.acceptLoss,
     AcceptOutdated: o.acceptRisks,
     Author: author(),
     Commit: cluster.takeover ? undefined : commitToRecord(context, release.commit, prepared.services),

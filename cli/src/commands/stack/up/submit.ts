@@ -1,6 +1,7 @@
 import type { Service } from "@creel/shared/api/services";
 import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
 import { withoutDigest } from "@creel/shared/image-reference";
+import { lossLines, refuseLosses } from "@creel/shared/losses";
 import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import { HOST_PATH_NOTE } from "../../../compose/paths/resolve.ts";
 import type { Context } from "../../../context.ts";
@@ -12,6 +13,7 @@ import { waitFor } from "../../service/wait.ts";
 import { changeLine, plannedLine } from "../changes.ts";
 import { confirmIgnoringDockerData } from "../docker/migrate.ts";
 import { followDeployment } from "../follow.ts";
+import { sendAcceptingLosses } from "../losses.ts";
 import type { PreparedDeployment } from "../prepared.ts";
 import type { Outcome } from "../report/outcome.ts";
 import { readStackState } from "../report/sites.ts";
@@ -62,12 +64,14 @@ async function dryRun(
     ...Object.entries(o.verbose ? plan.Policies : {}).flatMap(([service, facts]) =>
       section(`Policy of ${service}:`, facts.map(policyLine)),
     ),
+    ...(plan.Losses ? ["Losses:", ...lossLines(plan.Losses), ""] : []),
     ...section("Changes:", plan.Changes.map(plannedLine)),
   ];
-  return showPlan(context, Object.assign(plan, { Stack: name, Files: source.Files, Paths, ...summary }), o, {
+  showPlan(context, Object.assign(plan, { Stack: name, Files: source.Files, Paths, ...summary }), o, {
     before,
     changes: plan.Changes.length > 0,
   });
+  refuseLosses(plan.Losses ?? []);
 }
 
 async function deploy(
@@ -79,13 +83,20 @@ async function deploy(
   const { client, print, warn } = context;
   const printedWarnings = await confirmIgnoringDockerData(context, name, prepared, body, o);
   const [response, earlyState] = await Promise.all([
-    client.call("POST /creel/stacks/:name/deploy", { params: { name }, body }),
+    sendAcceptingLosses(
+      context,
+      (AcceptLosses) =>
+        client.call("POST /creel/stacks/:name/deploy", { params: { name }, body: { ...body, AcceptLosses } }),
+      () => client.call("POST /creel/stacks/:name/plan", { params: { name }, body }),
+      o,
+    ),
     // Saves a round trip if nothing changes. After an error, the state is read again below.
     client.host.socketPath === undefined ? readStackState(client, name).catch(() => undefined) : undefined,
   ]);
   const { Deployment, New, Warnings, Ineffective } = response;
   const changes = New ? Deployment.Changes : [];
   for (const warning of Warnings) if (!printedWarnings.includes(warning)) warn(warning);
+  if (New && Deployment.Losses) for (const line of ["Losses:", ...lossLines(Deployment.Losses)]) warn(line);
   printSources(context, prepared, changes, o);
   for (const change of changes) print(changeLine(change));
   warnOfIgnored(context, body, response);

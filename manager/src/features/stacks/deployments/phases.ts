@@ -4,12 +4,14 @@ import { append, type CreelError, maxOf, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { refuseLosses, toLoss } from "@creel/shared/losses";
 import { PROGRESS_TIMEOUT_MS } from "../../../diagnostics/causes/deadline.ts";
 import type { Step, StepProgress } from "../../../workflows/workflow.ts";
 import { diffDeployment } from "../changes.ts";
+import { lossesAtStart } from "../losses/check.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { watchSites } from "../rollout/sites.ts";
-import { isDue, type Round } from "../round.ts";
+import { isDue, type Round, rejectionOf } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
 import { ongoingCrash } from "../unrelated-failures.ts";
 import { watchRollbacks } from "./failed-rollbacks.ts";
@@ -93,6 +95,12 @@ function begin(round: Round): boolean {
   recordWait(round, changes);
   if (deployment.wait) {
     limitWait(round, deployment.wait.text);
+    return false;
+  }
+  deployment.losses = lossesAtStart(view, deployment, round.content);
+  const refusal = round.isDryRun ? undefined : rejectionOf(() => refuseLosses(deployment.losses.map(toLoss)));
+  if (refusal !== undefined) {
+    finishDeployment(round, `the stack has changed since this deployment was queued: ${refusal}`);
     return false;
   }
   for (const step of steps) step.earlierCrash = ongoingCrash(view, view.serviceByName(step.service), now);

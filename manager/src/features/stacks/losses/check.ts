@@ -1,0 +1,125 @@
+// Reads both sides of the check for losses from the store, and decides which losses are accepted.
+import { isDeepStrictEqual } from "node:util";
+import { PathKind } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import type { Deploy, Deployment, Loss, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import { recordOf } from "@creel/shared/kinds/stack-record";
+import { refuseLosses, repositoriesOf, toLoss, withAccepted } from "@creel/shared/losses";
+import { acceptedRisksIn, policyOf } from "@creel/shared/policy";
+import { factsIn } from "@creel/shared/service-facts";
+import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import type { StoreView } from "../../../state/store/mod.ts";
+import { dataLoss, lostMounts } from "./data.ts";
+import { findLosses } from "./find.ts";
+import type { ComparedService, ComparedStack } from "./stack.ts";
+import { valuesAt } from "./values.ts";
+
+/** The stack as it runs. A key has a fallback if a deployment that began has given it its current value that way. */
+export function runningStack(view: StoreView, name: string): ComparedStack {
+  const begun = deploymentsOf(view, name).filter(({ startedAt }) => startedAt > 0);
+  const recorded = Map.groupBy(
+    begun.flatMap(({ content }) => contentOf(view, content).services),
+    ({ spec }) => spec.name,
+  );
+  const services = view
+    .servicesOfStack(name)
+    .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
+    .map(({ spec }) => ({
+      spec,
+      undeclaredPorts: [],
+      fallbacks: (recorded.get(spec.name) ?? []).flatMap((each) =>
+        each.fallbacks.filter(({ key }) => isDeepStrictEqual(valuesAt(each.spec, key), valuesAt(spec, key))),
+      ),
+    }));
+  const record = recordOf(view, name);
+  return {
+    name,
+    services,
+    repositories: repositoriesOf(record),
+    configurationPaths: (record?.paths ?? [])
+      .filter(({ kind, nodePath }) => kind === PathKind.PATH_KIND_CONFIGURATION && nodePath !== "")
+      .map(({ nodePath }) => nodePath),
+    acceptsPublicDatabases: acceptedRisksIn(view.cluster().spec?.labels).includes("public-database"),
+  };
+}
+
+/** The stack after a deployment has updated and removed its services. The others stay as they run. */
+export function wantedStack(
+  running: ComparedStack,
+  { untouched, remove }: Pick<Deployment, "untouched" | "remove">,
+  { services }: { services: ComparedService[] },
+): ComparedStack {
+  const applied = services.filter(({ spec }) => !untouched.includes(spec.name));
+  const gone = new Set([...remove, ...applied.map(({ spec }) => spec.name)]);
+  const others = running.services.filter(({ spec }) => !gone.has(spec.name));
+  return { ...running, services: [...applied, ...others], repositories: [] };
+}
+
+/**
+ * Finds the losses, and accepts those in `names` and in the services' labels. Only a `data` loss has both sides of its change in
+ * its name. The others can occur again, so a label that is already deployed does not accept them.
+ */
+export function judgeLosses(running: ComparedStack, wanted: ComparedStack, names: string[]): Loss[] {
+  const labelled = ({ services }: ComparedStack): string[] =>
+    services.flatMap(({ spec }) => policyOf(spec).acceptedLosses);
+  const [deployed, given] = [labelled(running), labelled(wanted)];
+  return withAccepted(findLosses(running, wanted), names).map((loss) => {
+    if (loss.accepted || !given.includes(loss.name)) return loss;
+    if (loss.kind === "data" || !deployed.includes(loss.name)) return { ...loss, accepted: true };
+    const advice = `${loss.advice}. The label creel.accept-loss is left over from an earlier deployment: deploy without it before you use it again`;
+    return { ...loss, advice };
+  });
+}
+
+/** Checks a new deployment. Returns the fields that record the result, or throws. */
+export function checkRequestedLosses(
+  view: StoreView,
+  request: Deploy,
+  scope: Pick<Deployment, "untouched" | "remove">,
+  content: StackContent,
+): Pick<Deployment, "losses" | "acceptLosses"> {
+  if (!request.content) return { losses: [], acceptLosses: [] };
+  const running = runningStack(view, request.stack);
+  const wanted = { ...wantedStack(running, scope, content), repositories: repositoriesOf(request.record) };
+  const acceptLosses = [...request.acceptLosses, ...lossesOfReset(view, request, running, wanted)];
+  // A loss that a deployment ahead has accepted is checked again when this one starts.
+  const ahead = deploymentsOf(view, request.stack)
+    .filter((each) => !request.immediate && !hasEnded(each) && !each.cancellation)
+    .flatMap(({ losses }) => losses.map(({ name }) => name));
+  const losses = judgeLosses(running, wanted, acceptLosses).filter(
+    ({ name, accepted }) => accepted || !ahead.includes(name),
+  );
+  if (!request.onlyListsLosses) refuseLosses(losses.map(toLoss));
+  return { losses, acceptLosses };
+}
+
+/** The losses of a deployment that is about to start. The stack may have changed since the request. */
+export function lossesAtStart(view: StoreView, deployment: Deployment, content: StackContent): Loss[] {
+  if (deployment.rollbackTo > 0) return deployment.losses;
+  const running = runningStack(view, deployment.stack);
+  return [
+    ...deployment.losses.filter(({ kind }) => kind === "project"),
+    ...judgeLosses(running, wantedStack(running, deployment, content), deployment.acceptLosses),
+  ];
+}
+
+/** The names of the losses that `--reset-path` asks for. */
+function lossesOfReset(
+  view: StoreView,
+  { stack, record, resetPaths }: Deploy,
+  running: ComparedStack,
+  wanted: ComparedStack,
+): string[] {
+  const sources = [...(recordOf(view, stack)?.paths ?? []), ...(record?.paths ?? [])]
+    .filter(({ path }) => resetPaths.includes(path))
+    .map(({ volume, nodePath }) => volume || nodePath);
+  return lostMounts(running, wanted)
+    .filter(
+      ({ before, after }) =>
+        resetPaths.includes(before.volumeLabels[PATH_LABEL] ?? "") ||
+        sources.includes(before.source) ||
+        // Another path, or a named volume, that this one replaces is not part of its reset.
+        (after && before.type === "bind" && sources.includes(after.source)),
+    )
+    .map((lost) => dataLoss(wanted, lost).name);
+}

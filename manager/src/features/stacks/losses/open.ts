@@ -1,0 +1,137 @@
+// The loss `open`: a protected page, or a database, would become reachable by anyone.
+import { posix } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { DATABASE_PORTS } from "@creel/shared/databases";
+import type { PortConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { newLoss } from "@creel/shared/losses";
+import { ANY_HOST, type LabelledRoute, policyOf } from "@creel/shared/policy";
+import { type ComparedService, type ComparedStack, serviceNamed, shortName } from "./stack.ts";
+
+type Route = LabelledRoute & { service: string };
+/** By `HOST/PATH`. */
+type Routes = ReadonlyMap<string, Route>;
+
+interface Protection {
+  name: string;
+  noun: string;
+  isOn(route: LabelledRoute): boolean;
+}
+
+const PROTECTIONS: Protection[] = [
+  {
+    name: "auth",
+    noun: "authentication",
+    isOn: ({ basicAuth, rules }) => basicAuth !== "" || rules?.forwardAuth !== undefined,
+  },
+  { name: "allow", noun: "allow list", isOn: ({ allow }) => allow.length > 0 },
+];
+
+/** An address that a visitor requests. */
+interface Address {
+  host: string;
+  path: string;
+}
+
+function routesOf({ services }: ComparedStack): Routes {
+  return new Map(
+    services.flatMap(({ spec }) =>
+      policyOf(spec).routes.map((route) => [route.id, { ...route, service: spec.name }] as const),
+    ),
+  );
+}
+
+/** The route that the proxy chooses: the most specific host, and then the longest path. Undefined for a redirect. */
+function routeFor(routes: Routes, { host, path }: Address): Route | undefined {
+  const segments = path.split("/");
+  for (const name of [host, host.replace(/^[^.]+/, "*"), ANY_HOST])
+    for (let count = segments.length; count > 0; count--) {
+      const route = routes.get(name + (segments.slice(0, count).join("/") || "/"));
+      if (route) return route.redirect === "" ? route : undefined;
+    }
+  return undefined;
+}
+
+/** Port 0 stands for the image's only port. */
+const maySharePort = (a: number, b: number): boolean => a === b || a === 0 || b === 0;
+const rootOf = ({ stripPath, path }: Route): string => (stripPath ? "/" : path);
+const isBelow = (root: string, path: string): boolean => root === "/" || `${path}/`.startsWith(`${root}/`);
+
+/** The addresses at which other routes lead to the pages behind `guarded`, without its protection. */
+function detours(routes: Routes, guarded: Route, { isOn }: Protection): Address[] {
+  const pages = rootOf(guarded);
+  return [...routes.values()].flatMap((route) => {
+    if (route.service !== guarded.service || !maySharePort(route.port, guarded.port) || isOn(route))
+      return [];
+    if (!isBelow(rootOf(route), pages) && !isBelow(pages, rootOf(route))) return [];
+    const inner = route.stripPath ? posix.join(route.path, pages).replace(/(?<=.)\/$/, "") : pages;
+    const address = { host: route.host, path: isBelow(route.path, inner) ? inner : route.path };
+    return routeFor(routes, address) === route ? address : [];
+  });
+}
+
+/** The addresses that lose a protection, and those that newly lead around it. */
+function openedAddresses(before: Routes, after: Routes, protection: Protection): Address[] {
+  const { isOn } = protection;
+  const unprotected = [...before.values(), ...after.values()].filter((address) => {
+    const [old, next] = [routeFor(before, address), routeFor(after, address)];
+    // The pages of a removed service are gone, even if another service answers at their address.
+    return (
+      old && next && isOn(old) && !isOn(next) && (next.service === old.service || next.id === address.id)
+    );
+  });
+  const guarded = [...before.values()].filter((route) => isOn(route) && route.redirect === "");
+  const distinct = new Map(
+    guarded.map((route) => [`${route.service} ${route.port} ${rootOf(route)}`, route]),
+  );
+  const bypassing = [...distinct.values()].flatMap((route) => {
+    const known = detours(before, route, protection).map(({ path }) => path);
+    return detours(after, route, protection).filter(({ path }) => !known.some((open) => isBelow(open, path)));
+  });
+  return [...unprotected, ...bypassing];
+}
+
+export function routeLosses(running: ComparedStack, wanted: ComparedStack): Loss[] {
+  const [before, after] = [routesOf(running), routesOf(wanted)];
+  if (isDeepStrictEqual(before, after)) return [];
+  return PROTECTIONS.flatMap((protection) =>
+    openedAddresses(before, after, protection).map((address) => {
+      const service = routeFor(after, address)?.service ?? "";
+      const shown = address.host + address.path.replace(/^\/$/, "");
+      return newLoss("open", [shown, protection.name], {
+        service,
+        text: `${shown} would serve protected pages without their ${protection.noun}`,
+        advice: `To keep it closed, add the ${protection.noun} to the labels of that route of ${service}`,
+      });
+    }),
+  );
+}
+
+const publicPorts = (service: ComparedService | undefined): PortConfig[] =>
+  (service?.spec.endpoint?.ports ?? []).filter(({ protocol, hostIp }) => protocol === "tcp" && hostIp === "");
+
+/** Ports that are newly published on all addresses although nobody has asked for that, and lead to a database or past a route. */
+export function portLosses(running: ComparedStack, wanted: ComparedStack): Loss[] {
+  return wanted.services.flatMap((service) => {
+    const { name } = service.spec;
+    const old = serviceNamed(running, name);
+    const removed = running.services.filter(({ spec }) => !serviceNamed(wanted, spec.name));
+    const open = (old ? [old] : removed).flatMap(publicPorts).map(({ targetPort }) => targetPort);
+    const isGuarded = (each: ComparedService | undefined, port: number): boolean =>
+      policyOf(each?.spec).routes.some(
+        (route) => maySharePort(route.port, port) && PROTECTIONS.some(({ isOn }) => isOn(route)),
+      );
+    const isRiskAccepted = policyOf(service.spec).acceptedRisks.includes("public-database");
+    return publicPorts(service).flatMap(({ targetPort: port, publishedPort }) => {
+      if (!service.undeclaredPorts.includes(port) || open.includes(port)) return [];
+      const isDatabase = DATABASE_PORTS.includes(port) && !isRiskAccepted && !wanted.acceptsPublicDatabases;
+      if (!isDatabase && !isGuarded(old, port)) return [];
+      const key = shortName(wanted, name);
+      return newLoss("open", [key, port], {
+        service: name,
+        text: `port ${port} of ${name} would be published on all addresses, ${isDatabase ? "which makes the database public" : "without the protection of its route"}`,
+        advice: `To keep it private, remove it from ports, and connect with creel port-forward ${key} ${port}. To publish it, write 0.0.0.0:${publishedPort || port}:${port}`,
+      });
+    });
+  });
+}

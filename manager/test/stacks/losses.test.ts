@@ -1,0 +1,252 @@
+import assert from "node:assert/strict";
+import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { Deploy, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { hasEnded } from "@creel/shared/kinds/deployment";
+import { findLosses } from "../../src/features/stacks/losses/find.ts";
+import type { ComparedStack } from "../../src/features/stacks/losses/stack.ts";
+import { Cluster } from "./cluster.ts";
+
+interface Keys {
+  image?: string;
+  /** `SOURCE:TARGET[:ro]` */
+  volumes?: string[];
+  env?: string[];
+  args?: string[];
+  /** By key: the unset variable. */
+  unset?: Record<string, string>;
+  /** Without `creel.`. */
+  labels?: Record<string, string>;
+  /** Container ports that the file publishes without an address. */
+  ports?: number[];
+  declaredPorts?: number[];
+}
+type Services = Record<string, Keys>;
+
+function servicesOf(services: Services): StackService[] {
+  return Object.entries(services).map(([key, keys]) => {
+    const { image = "app:1", volumes = [], env = [], args = [], unset = {}, labels = {} } = keys;
+    const { ports = [], declaredPorts = [] } = keys;
+    const mounts = volumes.map((text) => {
+      const [source = "", target = "", mode] = text.split(":");
+      return { type: source.startsWith("/") ? "bind" : "volume", source, target, readOnly: mode === "ro" };
+    });
+    const own = Object.entries(labels).map(([name, value]) => [`creel.${name}`, value]);
+    return StackService.fromPartial({
+      spec: {
+        name: `s_${key}`,
+        labels: { "com.docker.stack.namespace": "s", ...Object.fromEntries(own) },
+        mode: { $case: "replicated", value: { replicas: 1 } },
+        task: { container: { image, mounts, env, args } },
+        endpoint: {
+          ports: [...ports, ...declaredPorts].map((targetPort) => ({ protocol: "tcp", targetPort })),
+        },
+      },
+      fallbacks: Object.entries(unset).map(([key, unset]) => ({ key, unset })),
+      undeclaredPorts: ports,
+    });
+  });
+}
+
+function stackOf(services: Services): ComparedStack {
+  const rest = { repositories: [], configurationPaths: ["/srv/app.conf"], acceptsPublicDatabases: false };
+  return { name: "s", services: servicesOf(services), ...rest };
+}
+
+const db = (...volumes: string[]): Services => ({ db: { volumes } });
+const web = (keys: Keys): Services => ({ web: keys });
+const site = (labels: Record<string, string>, more: Keys = {}): Services => {
+  const all = Object.entries({ hosts: "a.test", port: "80", ...labels });
+  return web({ labels: Object.fromEntries(all.map(([name, value]) => [`http.${name}`, value])), ...more });
+};
+const AUTH = { "basic-auth": "users" };
+const ADMIN = { "admin.hosts": "a.test", "admin.paths": "/admin", "admin.basic-auth": "users" };
+const KEY = { "environment.KEY": "KEY" };
+const API = { api: { labels: { "http.hosts": "a.test", "http.paths": "/api" } } };
+
+/** The change, the running and the wanted services, and the names of the losses. */
+const CHANGES: [string, Services, Services, string][] = [
+  ["a renamed volume", db("s_a:/data"), db("s_b:/data"), "data:a:b"],
+  ["a volume with the stack's prefix removed", db("s_a:/data"), db("a:/data"), "data:s_a:a"],
+  ["a path in place of a volume", db("s_a:/data"), db("/srv/my data:/data/"), "data:a:/srv/my_data"],
+  ["a new volume above the old target", db("s_a:/pg/data"), db("s_b:/pg"), "data:a:b"],
+  ["a new volume below the old target", db("s_b:/pg"), db("s_a:/pg/data"), "data:b:a"],
+  ["a new volume, with the old one elsewhere", db("s_a:/data"), db("s_b:/data", "s_a:/old"), "data:a:b"],
+  ["a dropped volume", db("s_a:/data"), db(), "data:a:none"],
+  ["a dropped volume within another", db("s_a:/app", "s_b:/app/b"), db("s_a:/app"), "data:b:none"],
+  ["a dropped volume around another", db("s_a:/app", "s_b:/app/b"), db("s_b:/app/b"), "data:a:none"],
+  [
+    "a renamed volume of two services",
+    { ...db("s_a:/d"), ...web({ volumes: ["s_a:/d"] }) },
+    { ...db("s_b:/d"), ...web({ volumes: ["s_b:/d"] }) },
+    "data:a:b",
+  ],
+  ["a renamed service with a renamed volume", db("s_a:/data"), web({ volumes: ["s_b:/data"] }), "data:a:b"],
+  ["another program in place of a service", db("s_a:/data"), web({ image: "x", volumes: ["s_b:/data"] }), ""],
+  [
+    "a volume that another service keeps",
+    db("s_a:/data"),
+    { ...db(), ...web({ volumes: ["s_a:/a:ro"] }) },
+    "",
+  ],
+  ["a removed service", db("s_a:/data"), {}, ""],
+  ["another target", db("s_a:/data"), db("s_a:/srv"), ""],
+  ["an added volume", db("s_a:/data"), db("s_a:/data", "s_b:/data/logs"), ""],
+  ["the parent of a path", db("/srv/x/db:/data"), db("/srv/x:/data"), ""],
+  ["the first replica's volume", db("s_a-{{.Task.Slot}}:/data"), db("s_a-1:/data"), ""],
+  [
+    "mounts without data",
+    db("s_a:/a:ro", "s_b:/app/node_modules", "/srv/app.conf:/c", "/var/log:/l"),
+    db(),
+    "",
+  ],
+  ["a cache", db("s_a:/d"), { db: { volumes: ["s_b:/d"], labels: { volumes: "anywhere" } } }, ""],
+
+  [
+    "a default in place of a value",
+    web({ env: ["KEY=1"] }),
+    web({ env: ["KEY=0"], unset: KEY }),
+    "value:KEY",
+  ],
+  ["a bare name that is unset", web({ env: ["KEY=1"] }), web({ env: ["KEY"], unset: KEY }), "value:KEY"],
+  ["a command", web({ args: ["-p", "1"] }), web({ args: ["-p", ""], unset: { command: "P" } }), "value:P"],
+  ["a missing env file", web({ env: ["KEY=1"] }), web({ unset: { env_file: ".env" } }), "value:.env"],
+  [
+    "another variable of the same key",
+    web({ env: ["KEY=a:1"], unset: KEY }),
+    web({ env: ["KEY=a:"], unset: { "environment.KEY": "B" } }),
+    "value:B",
+  ],
+  ["an edited default", web({ env: ["KEY=1"], unset: KEY }), web({ env: ["KEY=0"], unset: KEY }), ""],
+  ["a default that equals the value", web({ env: ["KEY=1"] }), web({ env: ["KEY=1"], unset: KEY }), ""],
+  ["a default for an empty value", web({ env: ["KEY="] }), web({ env: ["KEY=1"], unset: KEY }), ""],
+  ["a new key with a default", web({}), web({ env: ["KEY=1"], unset: KEY }), ""],
+  ["an empty value and a removed key", web({ env: ["A=1", "B=1"] }), web({ env: ["A="] }), ""],
+
+  ["removed authentication", site(AUTH), site({}), "open:a.test:auth"],
+  [
+    "authentication in place of an allow list",
+    site({ allow: "10.0.0.0/8" }),
+    site(AUTH),
+    "open:a.test:allow",
+  ],
+  ["a removed route for protected pages", site(ADMIN), site({}), "open:a.test/admin:auth"],
+  [
+    "a second host without the protection",
+    site(ADMIN),
+    site({ ...ADMIN, "b.hosts": "b.test" }),
+    "open:b.test/admin:auth",
+  ],
+  ["a renamed host without the protection", site(AUTH), site({ hosts: "b.test" }), "open:b.test:auth"],
+  ["another service below a protected path", site(AUTH), { ...site(AUTH), ...API }, "open:a.test/api:auth"],
+  ["a port past the protection", site(AUTH), site(AUTH, { ports: [80] }), "open:web:80"],
+  ["another port of a protected service", site(AUTH), site(AUTH, { ports: [22] }), ""],
+  ["another method", site(AUTH), site({ "forward-auth": "http://sso" }), ""],
+  ["a renamed host with the protection", site(AUTH), site({ ...AUTH, hosts: "b.test" }), ""],
+  [
+    "a redirect to a protected host",
+    site(AUTH),
+    site({ ...AUTH, "b.hosts": "b.test", "b.redirect": "https://a.test" }),
+    "",
+  ],
+  [
+    "a second host with the same protected path",
+    site(ADMIN),
+    site({ ...ADMIN, hosts: "a.test,b.test", "admin.hosts": "a.test,b.test" }),
+    "",
+  ],
+  [
+    "a third host for pages that are open",
+    site({ ...AUTH, "b.hosts": "b.test" }),
+    site({ ...AUTH, "b.hosts": "b.test,c.test" }),
+    "",
+  ],
+  ["a removed site", site(AUTH), web({}), ""],
+  [
+    "a removed protected service below a site",
+    { ...site({}), api: { labels: { ...API.api.labels, "http.basic-auth": "users" } } },
+    site({}),
+    "",
+  ],
+
+  ["a first deployment with a database's port", {}, { db: { ports: [5432, 80] } }, "open:db:5432"],
+  ["a declared port", db(), { db: { declaredPorts: [5432] } }, ""],
+  ["an accepted risk", db(), { db: { ports: [5432], labels: { "accept-risks": "public-database" } } }, ""],
+  ["a renamed database that was public", { db: { ports: [5432] } }, web({ ports: [5432] }), ""],
+];
+
+describe("the losses of a change", () => {
+  for (const [title, running, wanted, expected] of CHANGES)
+    it(`${title}: ${expected || "none"}`, () => {
+      const names = (from: Services) => findLosses(stackOf(from), stackOf(wanted)).map(({ name }) => name);
+      assert.equal(names(running).join(), expected);
+      assert.deepEqual(names(wanted), [], "only changes are judged");
+    });
+});
+
+describe("the leader's check for losses", () => {
+  let sim: Cluster;
+  beforeEach(() => {
+    sim = new Cluster();
+  });
+  function start(services: Services, more: Parameters<typeof Deploy.fromPartial>[0] = {}): void {
+    const content = { services: servicesOf(services) };
+    sim.request("deploy", Deploy.fromPartial({ stack: "s", content, probation: 0, ...more }));
+  }
+  function finish(): string {
+    sim.runUntil(() => sim.history.every(hasEnded));
+    return sim.last.error || sim.last.state;
+  }
+  function up(...request: Parameters<typeof start>): string {
+    start(...request);
+    return finish();
+  }
+  const volume = () => sim.view.serviceByName("s_db")?.spec.task.container.mounts[0]?.source;
+
+  it("refuses a queued deployment if it meets another state at its start", () => {
+    up(db("s_a:/data"));
+    start(db("s_b:/data"), { acceptLosses: ["data:a:b"] });
+    start({ db: { image: "app:2", volumes: ["s_a:/data"] } });
+    assert.match(finish(), /^the stack has changed since .* --accept-loss data:b:a$/ms);
+    assert.deepEqual([volume(), sim.last.startedAt], ["s_b", 0]);
+  });
+
+  for (const isCancelled of [false, true])
+    it(`needs no second acceptance behind a deployment that has one${isCancelled ? ", unless that is cancelled" : ""}`, () => {
+      up(db("s_a:/data"));
+      start(db("s_b:/data"), { acceptLosses: ["data:a:b"] });
+      start({ db: { image: "app:2", volumes: ["s_b:/data"] } });
+      if (isCancelled) sim.request("cancelDeployments", { stack: "s", author: "", number: 2 });
+      assert.match(finish(), isCancelled ? /--accept-loss data:a:b/ : /^completed$/);
+      assert.equal(volume(), isCancelled ? "s_a" : "s_b");
+    });
+
+  it("counts the services that a partial deployment leaves alone", () => {
+    up({ ...db("s_a:/data"), ...web({ volumes: ["s_a:/data"] }) });
+    assert.equal(up(db(), { partial: true }), "completed");
+    assert.throws(() => up(web({}), { partial: true }), /--accept-loss data:a:none/);
+  });
+
+  it("knows a default from the history, and takes a label for a value only once", () => {
+    const labels = { "accept-loss": "value:KEY" };
+    up(web({ env: ["KEY=secret"] }));
+    assert.equal(up(web({ env: ["KEY=a"], unset: KEY, labels })), "completed");
+    assert.equal(up(web({ env: ["KEY=b"], unset: KEY, labels })), "completed");
+    up(web({ env: ["KEY=secret"], labels }));
+    assert.throws(
+      () => up(web({ env: ["KEY=b"], unset: KEY, labels })),
+      /left over from an earlier deployment/,
+    );
+  });
+
+  it("remembers every repository, also past a deployment without one, and checks removals", () => {
+    const from = (repository: string) => ({ record: { source: { repository } } });
+    const down = (repository: string) =>
+      sim.request("removeStack", RemoveStack.fromPartial({ stack: "s", repository }));
+    for (const repository of ["git/shop", "git/Shop, folder deploy", ""]) up(web({}), from(repository));
+    assert.throws(() => up(web({}), from("git/blog")), /--accept-loss project:git\/blog$/);
+    assert.throws(() => down("git/blog"), /--accept-loss project:git\/blog$/);
+    up(web({}), { ...from("git/blog"), acceptLosses: ["project:git/blog"] });
+    assert.partialDeepStrictEqual(sim.last.losses, [{ name: "project:git/blog", accepted: true }]);
+    down("git/shop");
+  });
+});
