@@ -8,6 +8,8 @@ export interface StackEnvironment {
   envFiles: string[];
   profiles: string[];
   variables: Record<string, string>;
+  /** The only variables that are read from the shell; undefined for all. */
+  shellVariables?: string[] | undefined;
   /** Names and paths of the resources that may be shared with other environments. */
   shared: string[];
   /** The only ports that are published, as `SERVICE` or `SERVICE:CONTAINER_PORT`; undefined for all. */

@@ -290,6 +290,10 @@ function projectFile(app: Application): string {
       production: entry("production", name, `${name}.internal`),
       staging: entry("staging", `${name}-staging`, `staging.${name}.internal`),
     },
-    previews: { ...entry("previews", `${name}-preview`, "{host}"), host: `{name}.${name}.internal` },
+    previews: {
+      ...entry("previews", `${name}-preview`, "{host}"),
+      host: `{name}.${name}.internal`,
+      shared: app.sharedWithPreviews ?? [],
+    },
   });
 }

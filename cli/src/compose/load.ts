@@ -41,7 +41,7 @@ export interface LoadOptions {
 }
 
 /** A stack after reading its files. */
-export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables"> {
+export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables" | "lookedUp"> {
   model: Model;
   contents: Contents;
   /** The compose files, as the user names them. */
@@ -161,6 +161,7 @@ function readStack(
     unusedValues: stored.filter((name) => !used.includes(name)),
     overriddenValues: overriddenByEnvFiles(services, model.services, stored),
     fallbacks,
+    lookedUp: sources.lookedUp,
     lookup: project.lookup,
     inactive: Object.keys(all.services ?? {}).filter((key) => !Object.hasOwn(services, key)),
     positions,

@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { MAX_PREVIEW_NAME, PREVIEW_PREFIX, PREVIEW_PREFIX_RULE } from "@creel/shared/api/previews";
 import { durationInNanos } from "@creel/shared/duration";
+import { ENV_NAME } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
 import { hostName } from "@creel/shared/policy";
 import { STACK_NAME } from "@creel/shared/stack";
@@ -53,6 +54,7 @@ export interface Entry {
   env_files?: string[];
   profiles?: string[];
   variables?: Record<string, string>;
+  shell_variables?: string[];
   shared?: string[];
   publish?: string[];
   build?: boolean;
@@ -81,6 +83,9 @@ const ENTRY_KEYS = {
   env_files: oneOrList(path),
   profiles: oneOrList(scalarText),
   variables: keyValueMap(""),
+  shell_variables: oneOrList(
+    checked(scalarText, (name) => (ENV_NAME.test(name) ? undefined : "must be the name of a variable")),
+  ),
   shared: oneOrList(scalarText),
   publish: oneOrList(
     checked(scalarText, (entry) =>
@@ -140,9 +145,12 @@ export function parseEnvironments(
     const shared = (entry.shared ?? []).map((each) => (/^[./]/.test(each) ? resolve(folder, each) : each));
     // A key without entries must not publish every port.
     const publish = entry.publish ?? (scope.positions.has(`${key}.publish`) ? [] : undefined);
+    const shellVariables =
+      entry.shell_variables ?? (scope.positions.has(`${key}.shell_variables`) ? [] : undefined);
     return {
       ...{ name, context, stack, files, envFiles: env_files, profiles, variables, shared, project },
       ...(publish && { publish }),
+      ...(shellVariables && { shellVariables }),
       ...(entry.build && { alwaysBuilds: true }),
       ...(entry.registry_auth && { sendsLogin: true }),
       ...(text.includes(INIT_HEADING) && { isFromInit: true }),

@@ -2,6 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
+import { isCreelError } from "@creel/shared/errors";
 import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.ts";
 import { UnnamedEnvironment } from "../error.ts";
 import { describeEnvironment, type StackEnvironment } from "../stack-environment.ts";
@@ -11,6 +12,8 @@ import { makePreview } from "./preview-model.ts";
 
 /** Shell variables that are ignored, because creel.yaml defines these settings. */
 const OVERRIDDEN_VARIABLES = /^COMPOSE_(FILE|ENV_FILES|PROFILES|PROJECT_NAME)$/;
+/** Shell variables that need not be listed in `shell_variables`, because they locate files or configure the client. */
+export const ALWAYS_READ = /^(HOME|USERPROFILE|PWD|COMPOSE_\w+)$/;
 
 /** Reads an environment's files, and no others: neither an override file nor `.env`. */
 export function loadEnvironment(
@@ -19,18 +22,36 @@ export function loadEnvironment(
   { env, folder }: { env: NodeJS.ProcessEnv; folder: string } = { env: process.env, folder: process.cwd() },
 ): LoadedStack {
   const { stack: project, files, envFiles, profiles, variables, preview } = environment;
-  const shellVariables = Object.entries(env).filter(([variable]) => !OVERRIDDEN_VARIABLES.test(variable));
+  const hidden = Object.keys(env).filter(
+    (name) => environment.shellVariables?.includes(name) === false && !ALWAYS_READ.test(name),
+  );
+  const shellVariables = Object.entries(env).filter(
+    ([name]) => !OVERRIDDEN_VARIABLES.test(name) && !hidden.includes(name),
+  );
+  const unread = (name: string): string =>
+    `${describeEnvironment(environment)} does not read ${name} from your shell: store it with creel env set, or list it under shell_variables in ${ENVIRONMENTS_FILE}`;
   const paths = new Set<string>();
   const read = (path: string): Buffer => {
     const data = readFileSync(path);
     paths.add(path);
     return data;
   };
-  const stack = loadStack(
-    files.map((file) => relative(folder, file)),
-    { read, folder, env: { ...Object.fromEntries(shellVariables), ...variables } },
-    { ...options, project, envFiles, profiles: [...profiles, ...(options.profiles ?? [])] },
-  );
+  let stack: LoadedStack;
+  try {
+    stack = loadStack(
+      files.map((file) => relative(folder, file)),
+      { read, folder, env: { ...Object.fromEntries(shellVariables), ...variables } },
+      { ...options, project, envFiles, profiles: [...profiles, ...(options.profiles ?? [])] },
+    );
+  } catch (error) {
+    if (isCreelError(error, "invalid_stack_file"))
+      for (const name of new Set(hidden).intersection(new Set(error.message.match(/\w+/g))))
+        error.message += `\n${unread(name)}`;
+    throw error;
+  }
+  for (const name of hidden)
+    if (stack.lookedUp.has(name) && stack.lookup(name) === undefined)
+      stack.warnings.push(`WARNING: ${unread(name)}`);
   const dotEnv = join(stack.folder, ".env");
   if (paths.has(dotEnv) && !envFiles.includes(dotEnv))
     stack.warnings.push(

@@ -1,5 +1,6 @@
 // Detects resources that two environments on one cluster would share by accident.
 
+import { existsSync } from "node:fs";
 import { isWithin } from "@creel/shared/data-files";
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
@@ -89,10 +90,10 @@ function hostsIn(labels: Record<string, string>): ResourceUse[] {
 }
 
 /** Loads an environment other than the selected one; undefined if its files cannot be read. */
-function modelOf(environment: StackEnvironment, folder: string): Model | undefined {
+function modelOf(environment: StackEnvironment, folder: string, raw = false): Model | undefined {
   try {
     // The shell's variables are meant only for the selected environment.
-    return loadEnvironment(environment, { namesOnly: true }, { env: { HOME: process.env.HOME }, folder })
+    return loadEnvironment(environment, { namesOnly: true, raw }, { env: { HOME: process.env.HOME }, folder })
       .model;
   } catch (error) {
     // a checkout need not have the files of other environments
@@ -124,7 +125,10 @@ export function commonSecretFiles(
 ): string[] {
   const filesOf = (all: Model["secrets"] = {}) => Object.values(all).flatMap(({ file }) => file ?? []);
   const own = filesOf(secrets);
-  const theirs = own.length > 0 ? filesOf(modelOf(other, folder)?.secrets) : [];
+  if (own.length === 0) return [];
+  // A checkout for previews may lack the other's env files, and the variables in them.
+  const readable = { ...other, envFiles: other.envFiles.filter(existsSync) };
+  const theirs = filesOf((modelOf(readable, folder) ?? modelOf(readable, folder, true))?.secrets);
   return own.filter((file) => theirs.includes(file));
 }
 

@@ -12,9 +12,9 @@ import { usedVariables } from "./values.ts";
 
 /** The service keys that adding the route is expected to change. */
 const ROUTE_KEYS = [`deploy.labels.${HOSTS_LABEL}`, `deploy.labels.${ROUTE_LABEL}port`];
-/** Other expected differences: the sources of secrets, the key for later variables, and COMPOSE_* variables. */
+/** Other expected differences: the sources of secrets, the keys for required and later variables, and COMPOSE_* variables. */
 const EXPECTED_DIFFERENCES =
-  /^secrets\..+\.(file|environment)$|\.x-creel-stored-env\b|\.environment\.COMPOSE_\w+$/;
+  /^secrets\..+\.(file|environment)$|^x-creel-required\b|\.x-creel-stored-env\b|\.environment\.COMPOSE_\w+$/;
 /** Stand-in content for a missing file. It is valid both as an empty env file and as a secret. */
 const MISSING = "#";
 

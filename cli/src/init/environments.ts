@@ -1,8 +1,10 @@
 // Generates creel.yaml for `creel init`, and finds the settings that the user must still provide.
 
+import { ENV_NAME } from "@creel/shared/env-placeholders";
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
 import { INIT_HEADING } from "../environments/file.ts";
+import { ALWAYS_READ } from "../environments/load.ts";
 import { isListed } from "../environments/ports.ts";
 import { composeLabels } from "../policy.ts";
 import type { Answers } from "./answers.ts";
@@ -20,6 +22,8 @@ export interface EnvironmentSources {
   profiles: string[];
   /** The ports that it publishes. */
   publish: string[];
+  /** The variables that it may read from the shell. */
+  shellVariables: string[];
   /** The local value of each variable. */
   values: ReadonlyMap<string, string | undefined>;
 }
@@ -31,10 +35,14 @@ export function environmentsText(
   staging: EnvironmentSources,
 ): string {
   const { stack, context, hostname, stagingContext, stagingHostname, previewDomain } = answers;
-  const from = ({ files, hostVariable, profiles }: EnvironmentSources, host: string | undefined) => ({
+  const from = (
+    { files, hostVariable, profiles, shellVariables }: EnvironmentSources,
+    host: string | undefined,
+  ) => ({
     files: inline(files),
     profiles: profiles.length > 0 ? inline(profiles) : undefined,
     variables: hostVariable && { [hostVariable]: host },
+    shell_variables: inline(shellVariables),
     build: true,
   });
   // Previews publish no ports, and get no login, which anyone who can push a branch could use.
@@ -73,27 +81,48 @@ export function environmentsText(
  */
 export function variablesToSet(
   project: ProjectFiles,
-  { files, hostVariable, values }: EnvironmentSources,
+  { files, hostVariable, values }: Pick<EnvironmentSources, "files" | "hostVariable" | "values">,
 ): { kept: string[]; open: string[] } {
   const wanted = [...usedVariables(project, files)]
     .filter(([name, isRequired]) => isRequired || values.get(name))
     .map(([name]) => name)
     .filter((name) => name !== hostVariable && !name.startsWith("COMPOSE_"))
     .sort();
-  const { services } = project.load(files, { namesOnly: true }).model;
-  const canBeClusterValue = (name: string): boolean => {
-    if (Object.values(services).some(({ build }) => build?.args?.[name] === null)) return false;
-    try {
-      return Boolean(project.load(files, { namesOnly: true, clusterValues: new Set([name]) }));
-    } catch (error) {
-      if (!isCreelError(error, "invalid_stack_file")) throw error;
-      return false;
-    }
-  };
   const { kept = [], open = [] } = Object.groupBy(wanted, (name) =>
-    canBeClusterValue(name) ? "kept" : "open",
+    canBeClusterValue(project, files, name) ? "kept" : "open",
   );
   return { kept, open };
+}
+
+/**
+ * The variables that an environment may read from the shell: those that the cluster cannot store, such as image tags and build
+ * arguments. Production also keeps those that the shell provides today.
+ */
+export function shellVariablesOf(
+  project: ProjectFiles,
+  files: string[],
+  hostVariable: string | undefined,
+  isProduction: boolean,
+): string[] {
+  return [...usedVariables(project, files).keys()]
+    .filter((name) => name !== hostVariable && ENV_NAME.test(name) && !ALWAYS_READ.test(name))
+    .filter((name) => (isProduction && process.env[name]) || !canBeClusterValue(project, files, name))
+    .sort();
+}
+
+function canBeClusterValue(project: ProjectFiles, files: string[], name: string): boolean {
+  const { services } = project.load(files, { namesOnly: true }).model;
+  const builds = Object.values(services).flatMap(({ build }) => (build ? [build] : []));
+  if (builds.some(({ args }) => args?.[name] === null)) return false;
+  try {
+    const { secrets } = project.load(files, { namesOnly: true, clusterValues: new Set([name]) }).model;
+    return !builds.some((build) =>
+      build.secrets?.some(({ source }) => secrets[source]?.environment === name),
+    );
+  } catch (error) {
+    if (!isCreelError(error, "invalid_stack_file")) throw error;
+    return false;
+  }
 }
 
 /** The resources that staging and production cannot share on one cluster: published ports and literal hosts. */

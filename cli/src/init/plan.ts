@@ -14,12 +14,15 @@ import { additionsFor } from "./additions.ts";
 import { type Answers, type InitOptions, type Prompter, promptForEnvironments } from "./answers.ts";
 import { promptForWorkflow } from "./ci.ts";
 import { checkEquivalent } from "./compare.ts";
+import { dockerignoreFiles } from "./dockerignore.ts";
 import {
   type EnvironmentSources,
   environmentsText,
   exclusiveResources,
+  shellVariablesOf,
   variablesToSet,
 } from "./environments.ts";
+import { stagingCopyOf } from "./production-settings.ts";
 import { ProjectFiles } from "./project.ts";
 
 /** Paths are relative to the project directory. */
@@ -78,15 +81,15 @@ async function planEnvironments(
 ): Promise<Environments> {
   const answers = await promptForEnvironments(project, o, selected, prompter);
   const hasStagingOrPreviews = (answers.stagingHostname ?? answers.previewDomain) !== undefined;
-  const production = withOverrideFile(plan, project, project.production, answers, "compose.creel");
-  const staging =
-    hasStagingOrPreviews && project.staging.join() !== project.production.join()
-      ? withOverrideFile(plan, project, project.staging, answers, "compose.creel-staging")
-      : production;
+  const production = withOverrideFile(plan, project, project.production, answers, true);
+  const staging = hasStagingOrPreviews
+    ? withOverrideFile(plan, project, stagingFiles(plan, project), answers, false)
+    : production;
   const text = environmentsText(answers, production, staging);
   const environments = parseEnvironments(text, project.folder);
   for (const [path, created] of project.created) plan.files.set(path, created);
   plan.files.set(ENVIRONMENTS_FILE, text);
+  for (const [path, patterns] of dockerignoreFiles(project)) plan.files.set(path, patterns);
 
   const closed = portEntries(project.stack.model, (port, key) => !isListed(answers.publish, port, key));
   if (answers.publish.length > 0) plan.notes.push(`Production publishes ${answers.publish.join(", ")}.`);
@@ -96,29 +99,33 @@ async function planEnvironments(
     );
   if (project.profiles.length > 0)
     plan.notes.push(`The environments use the profiles in COMPOSE_PROFILES: ${project.profiles.join(", ")}.`);
-  const names = [...environments.keys(), ...(environments.previews ? [ALL_PREVIEWS] : [])];
-  const needed = [...new Set([production, staging])].map((each) => variablesToSet(project, each));
-  const [kept = [], open = []] = (["kept", "open"] as const).map((kind) => [
-    ...new Set(needed.flatMap((each) => each[kind])),
-  ]);
+  const needed = [...environments.keys(), ...(environments.previews ? [ALL_PREVIEWS] : [])].map((name) => ({
+    name,
+    ...variablesToSet(project, name === "production" ? production : staging),
+  }));
+  const open = [...new Set(needed.flatMap((each) => each.open))];
   if (open.length > 0)
     plan.steps.push(
       `Add ${open.join(", ")} under variables in ${ENVIRONMENTS_FILE}: environments do not read .env.`,
     );
-  if (kept.length > 0)
+  for (const [list, group] of Map.groupBy(needed, ({ kept }) => kept.join(", ")))
+    if (list !== "")
+      plan.steps.push(
+        [
+          `Store the values of ${list} in the cluster, individually or with --from-file:`,
+          ...group.map(({ name, kept }) => `    creel env set -e ${name} ${kept[0]}`),
+        ].join("\n"),
+      );
+  if (hasStagingOrPreviews && project.productionOnly)
     plan.steps.push(
-      [
-        `Store the values of ${kept.join(", ")} in the cluster, individually or with --from-file:`,
-        ...names.map((name) => `    creel env set -e ${name} ${kept[0]}`),
-      ].join("\n"),
+      `Check that ${staging.files[1]}, a copy of ${project.productionOnly} for staging and previews, has no production password or server.`,
     );
-  const [, productionOverride] = o.file ? [] : project.production;
-  if (hasStagingOrPreviews && productionOverride && staging.files.includes(productionOverride))
+  else if (hasStagingOrPreviews && o.file)
     plan.steps.push(
-      `${productionOverride} is also used outside production in ${ENVIRONMENTS_FILE}: check that it contains no production password, env_file or server.`,
+      `Staging and previews also read ${o.file.join(", ")}: check that they get no production password or server from there.`,
     );
-  const exclusive =
-    staging === production && answers.stagingHostname ? exclusiveResources(project, staging) : [];
+  const isLikeProduction = project.staging.join() === project.production.join();
+  const exclusive = isLikeProduction && answers.stagingHostname ? exclusiveResources(project, staging) : [];
   if (exclusive.length > 0)
     plan.steps.push(
       `Staging and production both use ${exclusive.join(", ")}: on the same cluster, each needs its own.`,
@@ -134,24 +141,44 @@ async function planEnvironments(
   return environments;
 }
 
+/** The compose files of staging and previews. They get a copy of production's override file, unless they have their own. */
+function stagingFiles(plan: InitPlan, project: ProjectFiles): string[] {
+  const { productionOnly, staging } = project;
+  if (!productionOnly) return staging;
+  const path = productionOnly.replace(/\.prod(uction)?\./, ".staging.");
+  const { text, notes } = stagingCopyOf(project, productionOnly);
+  project.created.set(path, text);
+  plan.notes.push(...notes);
+  return staging.map((each) => (each === productionOnly ? path : each));
+}
+
 /** Adds an override file to `files` if they need one, under the first unused name. */
 function withOverrideFile(
   plan: InitPlan,
   project: ProjectFiles,
   files: string[],
   answers: Answers,
-  name: string,
+  isProduction: boolean,
 ): EnvironmentSources {
-  const { text, hostVariable, notes, values } = additionsFor(project, files, answers);
+  const { text, hostVariable, notes, values } = additionsFor(project, files, answers, isProduction);
   const unmatched = unmatchedEntries(project.load(files, { namesOnly: true }).model, answers.publish);
   const publish = answers.publish.filter((entry) => !unmatched.includes(entry));
-  const sources: EnvironmentSources = { files, hostVariable, values, publish, profiles: project.profiles };
+  const sources: EnvironmentSources = {
+    files,
+    hostVariable,
+    values,
+    publish,
+    profiles: project.profiles,
+    shellVariables: [],
+  };
   if (text !== undefined) {
+    const name = isProduction ? "compose.creel" : "compose.creel-staging";
     let path = `${name}.yaml`;
     for (let n = 2; isTaken(join(project.folder, path)); n++) path = `${name}-${n}.yaml`;
     project.created.set(path, text);
     sources.files = [...files, path];
   }
+  sources.shellVariables = shellVariablesOf(project, sources.files, hostVariable, isProduction);
   plan.notes = [...new Set([...plan.notes, ...notes, ...checkEquivalent(project, files, sources, answers)])];
   return sources;
 }

@@ -39,11 +39,14 @@ export class ProjectFiles {
   readonly created = new Map<string, string>();
   readonly production: string[];
   readonly staging: string[];
+  /** Production's override file, if it was found by its name and staging has none. */
+  readonly productionOnly: string | undefined;
   /** The production stack, loaded without the files that its services reference. */
   readonly stack: LoadedStack;
   /** The profiles that `.env` or the shell selects. */
   readonly profiles: string[];
-  readonly #tracked: Set<string>;
+  /** The files in git. */
+  readonly tracked: ReadonlySet<string>;
   /** Route variables get dummy values here; the real ones come from the user's answers. */
   readonly env: NodeJS.ProcessEnv = { ...process.env, [HOST_VARIABLE]: "host" };
 
@@ -61,7 +64,8 @@ export class ProjectFiles {
     const [production, staging] = [variant("prod", "production"), variant("staging")];
     this.production = given?.map((path) => this.pathOf(path)) ?? [base, production ?? []].flat();
     this.staging = given ? this.production : [base, staging ?? production ?? []].flat();
-    this.#tracked = new Set(trackedFiles(folder));
+    this.productionOnly = given || staging ? undefined : production;
+    this.tracked = new Set(trackedFiles(folder));
     const lookup = this.lookupFor(this.production);
     this.profiles = lookup("COMPOSE_PROFILES")?.match(/[^,\s]+/g) ?? [];
     const chosen = lookup("COMPOSE_FILE");
@@ -98,7 +102,7 @@ export class ProjectFiles {
   }
 
   /** Whether the file is untracked by git, and therefore missing in CI. */
-  readonly isLocal = (path: string): boolean => !this.#tracked.has(this.pathOf(path));
+  readonly isLocal = (path: string): boolean => !this.tracked.has(this.pathOf(path));
 
   /** Converts a path to the project-relative form that creel.yaml uses. */
   pathOf(path: string): string {

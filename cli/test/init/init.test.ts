@@ -43,7 +43,7 @@ describe("creel init", () => {
     loadEnvironment(environmentNamed(name, folder), { clusterValues: new Set(values) }, { env: {}, folder })
       .model;
 
-  it("warns about hosts that production would lose, and production settings that staging would inherit", async () => {
+  it("warns about hosts that production would lose, and asks for a review of the copy for staging", async () => {
     write({
       "compose.yaml": `services:
   web: {image: x, env_file: .env, labels: {creel.http.hosts: "shop.example,www.shop.example", creel.http.port: "80"}}`,
@@ -52,7 +52,7 @@ describe("creel init", () => {
     const { notes, steps } = await init({ ...ALL, ci: "none" });
     assert.match(notes.join("\n"), /Production will not serve www.shop.example unless/);
     assert.match(notes.join("\n"), /\.env is missing: store its variables/);
-    assert.match(steps.join("\n"), /compose.prod.yaml is also used outside production/);
+    assert.match(steps.join("\n"), /Check that compose.staging.yaml, a copy of compose.prod.yaml/);
   });
 
   it("creates a site from a Dockerfile interactively", async () => {
@@ -78,7 +78,14 @@ describe("creel init", () => {
     assert.match(questions[3] ?? "", /^"no host" is not a hostname/);
     assert.deepEqual(
       [...files.keys()],
-      ["compose.yaml", "compose.creel.yaml", "creel.yaml", ".gitlab-ci.yml"],
+      [
+        "compose.yaml",
+        "compose.creel.yaml",
+        "compose.creel-staging.yaml",
+        "creel.yaml",
+        ".dockerignore",
+        ".gitlab-ci.yml",
+      ],
     );
     const labels = (hosts: string) => ({ "creel.http.hosts": hosts, "creel.http.port": "8000" });
     assert.deepEqual(modelOf("production").services.web?.deploy?.labels, labels("shop.example"));
@@ -323,10 +330,10 @@ secrets: {key: {environment: KEY}}`,
     const site = (hosts: string) => `services: {web: {labels: {creel.http.hosts: "${hosts}"}}}`;
     write({ "compose.yaml": "services: {web: {image: x}}", "compose.prod.yaml": site("$HOST") });
     await assert.rejects(init({}), /--hostname: a value is required/);
-    assert.deepEqual([...(await init(ALL)).files.keys()], ["creel.yaml"]);
+    assert.deepEqual([...(await init(ALL)).files.keys()], ["compose.staging.yaml", "creel.yaml"]);
     assert.equal(modelOf("staging").services.web?.labels?.["creel.http.hosts"], "staging.example");
 
-    rmSync(join(folder, "creel.yaml"));
+    for (const name of ["creel.yaml", "compose.staging.yaml"]) rmSync(join(folder, name));
     write({ "compose.prod.yaml": site("old.example") });
     await init({ stagingHostname: "staging.example" });
     const hosts = ["production", "staging"].map(
@@ -343,7 +350,10 @@ secrets: {key: {environment: KEY}}`,
     };
     write({ ...DOCKERFILE, ...own });
     const first = await init({ ...ALL, ci: "github" });
-    assert.deepEqual([...first.files.keys()], ["compose.yaml", "compose.creel-2.yaml", "creel.yaml"]);
+    assert.deepEqual(
+      [...first.files.keys()],
+      ["compose.yaml", "compose.creel-2.yaml", "compose.creel-staging.yaml", "creel.yaml", ".dockerignore"],
+    );
     const second = await init({ ci: "gitlab" });
     assert.deepEqual([[...second.files.keys()], second.kept], [[".gitlab/creel.yml"], ["creel.yaml"]]);
     assert.equal((await init({ ...ALL, ci: "gitlab" })).files.size, 0);

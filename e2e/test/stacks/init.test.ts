@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -102,6 +103,50 @@ describe("the workflows of creel init", function () {
     project.write({ "compose.yaml": "services: {web: {build: {context: ., args: [API_URL=$SITE_HOST]}}}" });
     const { stderr } = await project.run(["plan", "up", "-e", "production", "--from", "staging"]);
     assert.match(stderr, /staging differs in web\.build\.args\.API_URL,/);
+  });
+
+  it("give a preview nothing of production, and production no default or local .env", async () => {
+    const project = new Project(fixture.lab, "own").write({
+      Dockerfile:
+        'FROM busybox\nCOPY . /app\nSTOPSIGNAL SIGKILL\nCMD ["busybox", "httpd", "-f", "-p", "8000"]\n',
+      "compose.yaml": `services: {web: {build: ., environment: {SALT: "\${SALT:-insecure}"}}}`,
+      "compose.prod.yaml": `services: {web: {environment: {DATABASE_URL: "postgres://live.example/own"}, secrets: [key]}}
+secrets: {key: {file: key.txt}}`,
+      "key.txt": "live",
+      ".env": "SALT=laptop",
+      ".gitignore": ".env",
+    });
+    for (const args of [
+      ["init", "-q"],
+      ["add", "."],
+    ])
+      execFileSync("git", args, { cwd: project.dir });
+    const hosts = ["--hostname", "own.internal", "--preview-domain", "own-preview.internal"];
+    await project.ok("init", "--ci", "none", "--port", "8000", ...hosts);
+    assert.match(await project.fails("up", "-e", "production"), /SALT.*see creel env set/);
+
+    const up = ["up", "--preview", "a"];
+    project.write({ "../own.env": "SALT=1\nDATABASE_URL=2\nKEY=3" });
+    await project.ok("env", "set", "-e", "previews", "--from-file", "../own.env");
+    await project.ok(...up);
+    const script = "echo $SALT $DATABASE_URL $(cat /run/secrets/key); ls -A /app";
+    const seen = await project.ok("stack", "exec", "--preview", "a", "web", "sh", "-c", script);
+    assert.match(seen, /^1 2 3\n/);
+    assert.doesNotMatch(seen, /^\.(env|git)$/m);
+
+    project.write({ ".dockerignore": ".git" });
+    assert.match(await project.fails(...up), /would contain \.env, which git ignores/);
+    project.write({ ".dockerignore": ".git\n!.env" });
+    const previews = (more: string) => ({
+      "creel.yaml": `environments: {production: {stack: own, files: [compose.yaml, compose.prod.yaml]}}
+previews: {stack: own-preview, files: [compose.yaml, compose.prod.yaml], host: "{name}.own-preview.internal", ${more}}`,
+    });
+    assert.match(
+      await project.write(previews("")).fails(...up),
+      /same secret as production, from \.\/key.txt/,
+    );
+    await project.write(previews("shared: [./key.txt]")).ok(...up, "--dry-run");
+    await project.ok("down", "--preview", "a");
   });
 });
 

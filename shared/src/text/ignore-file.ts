@@ -84,6 +84,13 @@ export class IgnorePatterns {
     return { excluded, matching };
   }
 
+  /** The `!` patterns that match the path itself, rather than a directory above it. */
+  exceptionsFor(path: string): string[] {
+    return this.#rules.flatMap(({ exception, pattern, matches }) =>
+      exception && matches.test(path) ? pattern : [],
+    );
+  }
+
   /** Whether an excluded directory can contain files that are not excluded. */
   mayContainIncluded(directory: string): boolean {
     return this.#rules.some(({ exception, pattern }) => {

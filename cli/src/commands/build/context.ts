@@ -77,8 +77,18 @@ export function openFiles(location: string): Promise<BuildContext> {
 
 /** The entries of a directory that a build would get; `file` is the option --file. */
 export function listContext(location: string, file: string | undefined): ContextFile[] {
-  const path = findDockerfile(realpathSync(location), file);
-  return filesOf(directoryContext(location, path, readFileSync(path)));
+  return filesOf(readContext(location, file).directory);
+}
+
+/** A directory's ignore patterns and the text of its Dockerfile. `inline` takes the place of that file. */
+export function readContext(
+  location: string,
+  file: string | undefined,
+  inline?: string,
+): { directory: DirectoryContext; text: string } {
+  const path = inline === undefined ? findDockerfile(realpathSync(location), file) : undefined;
+  const content = path === undefined ? Buffer.from(inline ?? "") : readFileSync(path);
+  return { directory: directoryContext(location, path, content), text: decodeText(content) };
 }
 
 /** `path` is the Dockerfile's location, or undefined if its content did not come from a file. */

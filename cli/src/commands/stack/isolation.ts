@@ -21,14 +21,30 @@ import { stackFilter } from "./objects.ts";
 
 const ADVICE = `Give each its own, for example with a variable in the name, or mount it with :ro. To share one on purpose, list its name under shared in ${ENVIRONMENTS_FILE}`;
 
+/** An environment with any other name may be production. */
+const FOR_TESTS = /^(staging|stage|test|testing|dev|development|qa)\b/i;
+
 function otherEnvironments({ stack }: StackEnvironment): StackEnvironment[] {
   return [...(findEnvironments(process.cwd())?.values() ?? [])].filter((each) => each.stack !== stack);
+}
+
+/** Rejects a preview that reads a secret file of production. Other sharing that is not declared causes a warning. */
+export function checkSecretFiles({ environment, warn }: Context, { folder, model }: LoadedStack): void {
+  if (!environment) return;
+  for (const other of otherEnvironments(environment))
+    for (const file of commonSecretFiles(model.secrets, other, process.cwd())) {
+      if ([...environment.shared, ...other.shared].includes(file)) continue;
+      const path = `./${relative(folder, file)}`;
+      const text = `${describeEnvironment(environment)} has the same secret as ${other.name}, from ${path}: give each its own with creel env set, or add shared: [${path}] to ${ENVIRONMENTS_FILE}`;
+      if (environment.preview && !FOR_TESTS.test(other.name)) throw invalid(text);
+      warn(`WARNING: ${text}`);
+    }
 }
 
 /** Rejects a deployment that would start sharing a resource with another environment. Existing sharing only causes a warning. */
 export async function checkEnvironmentIsolation(
   { environment, client, warn }: Context,
-  { folder, model }: LoadedStack,
+  { folder }: LoadedStack,
   {
     services,
     resolvedPaths,
@@ -65,11 +81,6 @@ export async function checkEnvironmentIsolation(
         : []),
     ];
     const shared = [...environment.shared, ...other.shared];
-    for (const file of commonSecretFiles(model.secrets, other, process.cwd()))
-      if (!shared.includes(file))
-        warn(
-          `WARNING: ${subject} has the same secret as ${other.name}, from ./${relative(folder, file)}: give each its own with creel env set, or list the path under shared in ${ENVIRONMENTS_FILE}`,
-        );
     const [all = [], old = []] = [wanted, present].map((uses) => overlap(uses, theirs, shared));
     if (all.some((each) => !old.includes(each)))
       conflicts.push(`${subject} would share resources with ${other.name}: ${all.join(", ")}`);

@@ -13,6 +13,8 @@ const ENVIRONMENT: Record<keyof Entry, string> = {
   build:
     "`true`: services with both `build` and `image` are built every time, unless they have a `pull_policy`",
   registry_auth: "`true`: send your registry login, as `--with-registry-auth` does",
+  shell_variables:
+    "the only variables that it [reads from your shell](../deploy/environments.md#shell-variables); `[]` for none. Without the key, it reads all",
   shared:
     "the objects that it may [share with other environments](../deploy/environments.md#run-two-environments-on-one-cluster)",
 };

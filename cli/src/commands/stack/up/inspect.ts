@@ -18,6 +18,7 @@ import type { Context } from "../../../context.ts";
 import { fetchStackPaths } from "../../../rest/stack-paths.ts";
 import { inspectDocker } from "../docker/migrate.ts";
 import { resolveLikeDocker, type Takeover } from "../docker/takeover.ts";
+import { checkSecretFiles } from "../isolation.ts";
 import { explainNoManager } from "../no-manager.ts";
 import { fetchObjects } from "../objects.ts";
 import { openPreview } from "../preview.ts";
@@ -84,6 +85,7 @@ export async function inspectServices(
   const { name, stack, keys } = selection;
   const { objects, takeover } = found;
   refuseOverriddenValues(selection, objects);
+  checkSecretFiles(context, stack);
   // A migration would not copy volumes that are labelled as caches.
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, found.paths, objects.services);
