@@ -35,6 +35,16 @@ describe("an unknown label", () => {
       assert.equal(sim.images("web"), "web:4");
     });
 
+  it("is refused on a network, unless the stack has it already", () => {
+    const sim = new Cluster();
+    const networks = [{ name: "s_back", labels: { ...STACK, "creel.stack": "blog" } }];
+    const services = [{ spec: service("web", "web:1").spec }];
+    const request = Deploy.fromPartial({ stack: "s", content: { services, networks } });
+    assert.throws(() => sim.request("deploy", request), /did you mean creel.stacks\?/);
+    sim.apply(...deploy(request, { view: sim.view, checks: [] } as unknown as RequestContext).actions);
+    sim.request("deploy", request);
+  });
+
   it("of a deployed volume does not stop a one-off task", () => {
     const sim = new Cluster();
     const container = { mounts: MOUNTS };

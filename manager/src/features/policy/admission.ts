@@ -9,7 +9,7 @@ import {
   deployedServices,
   deploymentsOf,
 } from "@creel/shared/kinds/deployment";
-import { isCreelLabel, labelError, rowOf } from "@creel/shared/labels";
+import { isCreelLabel, type Labels, labelError, rowOf } from "@creel/shared/labels";
 import { type Issue, policyOf, sectionLabels } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
@@ -33,8 +33,35 @@ export function admit(spec: ServiceSpec, existing?: Partial<Pick<Service, "spec"
 export function admitLabelNames(view: StoreView, spec: ServiceSpec, existing: Service | undefined): void {
   const unknown = unknownLabels(spec);
   if (unknown.length === 0) return;
-  const accepted = new Set(predecessorsOf(view, spec, existing).flatMap(unknownLabels));
-  const name = unknown.find((each) => !accepted.has(each));
+  refuseNew(unknown, predecessorsOf(view, spec, existing).flatMap(unknownLabels));
+}
+
+/** Rejects a new unknown `creel.*` label on a stack's networks, secrets and configs. */
+export function admitObjectLabels(view: StoreView, { stack }: Deploy, content: StackContent): void {
+  const specs = [...content.networks, ...[...content.secrets, ...content.configs].map(({ spec }) => spec)];
+  const unknown = specs.flatMap(({ labels }) => unknownIn(labels));
+  if (unknown.length === 0) return;
+  // A network keeps the labels that it was created with, so the last deployment may have others.
+  const last = contentOf(view, deploymentsOf(view, stack).at(-1)?.content ?? "");
+  const existing = [
+    ...view.networks(),
+    ...view.secrets(),
+    ...view.configs(),
+    ...last.secrets,
+    ...last.configs,
+  ];
+  const earlier = [
+    ...last.networks,
+    ...existing.filter((each) => stackOf(each) === stack).map(({ spec }) => spec),
+  ];
+  refuseNew(
+    unknown,
+    earlier.flatMap(({ labels }) => unknownIn(labels)),
+  );
+}
+
+function refuseNew(unknown: string[], accepted: string[]): void {
+  const [name] = new Set(unknown).difference(new Set(accepted));
   if (name === undefined) return;
   const text = labelError(name, {}, "service") ?? "";
   throw invalid(text.includes(": ") ? text : `${text}: remove it, or use another prefix than creel.`);
@@ -42,9 +69,11 @@ export function admitLabelNames(view: StoreView, spec: ServiceSpec, existing: Se
 
 function unknownLabels({ labels, task }: ServiceSpec): string[] {
   const { labels: ofContainers = {}, mounts = [] } = task?.container ?? {};
-  return [labels, ofContainers, ...mounts.map(({ volumeLabels }) => volumeLabels ?? {})].flatMap((all) =>
-    Object.keys(all).filter((name) => isCreelLabel(name) && !rowOf(name, all)),
-  );
+  return [labels, ofContainers, ...mounts.map(({ volumeLabels }) => volumeLabels ?? {})].flatMap(unknownIn);
+}
+
+function unknownIn(labels: Labels): string[] {
+  return Object.keys(labels).filter((name) => isCreelLabel(name) && !rowOf(name, labels));
 }
 
 /** A service's earlier versions, and the one that a rollback restores. One-off tasks and hooks mount the volumes of their stack. */

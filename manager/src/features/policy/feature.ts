@@ -1,6 +1,6 @@
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { ManagerFeature } from "../../feature.ts";
-import { admit, admitIgnoredSettings, admitLabelNames } from "./admission.ts";
+import { admit, admitIgnoredSettings, admitLabelNames, admitObjectLabels } from "./admission.ts";
 import {
   ineffectiveInDeployment,
   ineffectiveInService,
@@ -17,7 +17,9 @@ export const policy = {
   },
   fitDeployment(content, request, view) {
     // A rollback has no content of its own, and restores what has run before.
-    if (request.content) admitIgnoredSettings(view, request, request.content);
+    if (!request.content) return content;
+    admitObjectLabels(view, request, request.content);
+    admitIgnoredSettings(view, request, request.content);
     return content;
   },
   risks: ineffectiveRisks,

@@ -7,7 +7,7 @@ export type Treatment = "honoured" | "ignored" | "ignored, with a warning" | "re
 export type Note = string | readonly [Treatment, string];
 
 const HOST_ACCESS =
-  "Needs [host access](../deploy/services.md#privileged-containers-and-devices). Until the cluster allows that, it is ignored with a warning.";
+  "Needs [host access](../deploy/services.md#privileged-containers-and-devices). Until the cluster allows that, it is ignored with a warning, or [refused if it isolates](service-policy.md#settings-without-effect).";
 const JOINS =
   "With `service:x`, the task runs on the same node as a task of `x`, shares its namespace, and is replaced with it.";
 const SHARES = `${JOINS} The value \`host\` needs host access.`;
