@@ -127,7 +127,57 @@ describe("nothing is reported as healthy from state that may be out of date:", f
       }
       const { exitCode, output } = await run(cluster, `clock: wait 10s \n ${name}: creel status`);
       assert.equal(exitCode, 1, output);
+      assert.match(
+        output,
+        /^1 problem: 3 nodes unknown, 1 of 3 managers, 1 service unknown, 3 tasks unknown\n/,
+      );
+      assert.match(output, new RegExp(`No leader confirms this state: it is what ${name} knew at 20`));
+      for (const command of ["node ls", "service ls", "service ps web", "why web", "route ls", "job ls"])
+        assert.match(
+          (await run(cluster, `${name}: creel ${command}`)).output,
+          /^Error.*does not have a leader/,
+        );
     });
+
+  it("status on a follower that was cut off a moment ago", async () => {
+    using cluster = new Cluster(1, { managers: 3, workers: 0 });
+    await start(cluster);
+    const { machines, network } = cluster.world;
+    const { name } = machines.find(({ manager }) => !manager?.leading)!;
+    for (const other of machines) network.block(other.name, name);
+    const status = JSON.parse((await run(cluster, `${name}: creel status --json`)).output);
+    assert.deepEqual([status.Healthy, status.Unconfirmed.Manager, status.Services.Well], [false, name, 0]);
+  });
+
+  it("status, why and ps just after all managers have restarted, and once the worker is down", async () => {
+    using cluster = new Cluster(1, { managers: 3, workers: 1 });
+    await start(cluster);
+    const { world } = cluster;
+    const managers = world.machines.slice(0, 3);
+    for (const machine of world.machines) machine.kill();
+    await world.advance(3_000);
+    for (const machine of managers) machine.start();
+    await world.advance(60_000, () => managers.every(({ manager, connected }) => manager && connected));
+    await world.advance(1_000);
+    const { exitCode, output } = await run(cluster, "alice: creel status");
+    assert.equal(exitCode, 1, output);
+    assert.deepEqual(output.split("\n").slice(0, 4), [
+      "Not known yet: 3 of 4 nodes (1 unknown), 3 managers, 1 service unknown, 3 of 4 tasks (1 unknown)",
+      "… node4 has not reported yet",
+      "… web: 3 of 4 tasks running, 1 not reported yet",
+      "",
+    ]);
+    assert.match(
+      (await run(cluster, "alice: creel why web")).output,
+      /3 of 4 tasks running, 1 not reported yet/,
+    );
+    assert.match((await run(cluster, "alice: creel service ps web")).output, /no current report from node4/);
+    assert.match((await run(cluster, "clock: wait 120s \n alice: creel status")).output, /✗ node4 is down/);
+    await run(cluster, "node4: power-on");
+    await cluster.settle();
+    assert.match((await run(cluster, "alice: creel status")).output, /^All is well: 4 nodes/);
+    assert.doesNotMatch((await run(cluster, "alice: creel service ps web")).output, /WARNING/);
+  });
 
   it("status on a restarted manager, about a worker that has lost power meanwhile", async () => {
     using cluster = new Cluster(1, { managers: 1, workers: 1 });

@@ -158,7 +158,7 @@ export interface ManagerBackend
   > {
   /** Connects to the REST API of the task's node. If the API itself only sends a signal, the user need not be allowed to enter the task. */
   connectToTask(taskId: string, purpose?: "signal"): Duplex;
-  monitor: Pick<Monitor, "status" | "watch" | "verdicts" | "stats" | "history">;
+  monitor: Pick<Monitor, "status" | "unreachableManagers" | "watch" | "verdicts" | "stats" | "history">;
   /** Applies `change` to a copy of the cluster's state and returns what it would do. By default, also simulates the loss of each node. */
   plan(change: (planned: PlannedCluster) => Promise<void>, checksNodeLoss?: boolean): Promise<Plan>;
 }

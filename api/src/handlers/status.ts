@@ -14,6 +14,12 @@ export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
 
   rest.add("GET /creel/status", "read:cluster", async () => await (await monitor()).status());
 
+  rest.add(
+    "GET /creel/managers/unreachable",
+    "admin:cluster",
+    async () => await (await monitor()).unreachableManagers(),
+  );
+
   rest.add("GET /creel/watch", "read:cluster", async (request, reply) => {
     const { monitor } = await cluster.requireManager();
     const { name, role, stacks } = callerOf(request);

@@ -12,6 +12,7 @@ export function limitedMonitor(monitor: Monitor, currentScope: () => Promise<Sco
   return {
     stats: (serviceIds) => monitor.stats(serviceIds),
     history: (query) => monitor.history(query),
+    unreachableManagers: () => monitor.unreachableManagers(),
     status: async () => limitedStatus(await monitor.status(), await currentScope()),
     async *verdicts(request, signal) {
       for await (const verdicts of monitor.verdicts(request, signal)) {

@@ -19,13 +19,14 @@ export interface NodeSummary {
   Tasks: number;
 }
 
-/** The state of a service in a word. Only a job is `scheduled`, `completed` or `failed`. */
+/** The state of a service in a word. Only a job is `scheduled`, `completed` or `failed`. `unknown`: its nodes have not reported yet. */
 export type ServiceState =
   | "running"
   | "starting"
   | "updating"
   | "degraded"
   | "down"
+  | "unknown"
   | "stopped"
   | "asleep"
   | "scheduled"
@@ -101,7 +102,7 @@ export type TableChanges<T> = Record<string, T | null>;
 
 /** One line of `GET /creel/watch`: the changes since the previous line. The first line is a full snapshot, except for usage. */
 export interface OverviewChanges {
-  /** The manager's time, RFC 3339. A line comes at least every five seconds. */
+  /** The manager's time, RFC 3339. A line comes about every four seconds, or more often. */
   Now: string;
   /** Increases with each change of the cluster's state, also of objects that are not in these lines. */
   Index: number;
@@ -122,6 +123,6 @@ export interface OverviewChanges {
 }
 
 export interface OverviewApi {
-  /** Streams the state and resource usage of nodes, services and tasks. Continues while the cluster has no leader. */
+  /** Streams the state and resource usage of nodes, services and tasks. Continues while the cluster has no leader: see `Status.Unconfirmed`. */
   "GET /creel/watch": { lines: OverviewChanges };
 }

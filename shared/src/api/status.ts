@@ -96,12 +96,27 @@ export interface Risk {
 export interface Tally {
   Well: number;
   Total: number;
+  /** How many are in an unknown state: no leader has confirmed it, or their node has not reported yet. Absent if none is. */
+  Unknown?: number;
+}
+
+/** Says how old the state of a manager is that cannot get it confirmed by a leader. */
+export interface Unconfirmed {
+  /** When the state was last known to be current, RFC 3339. */
+  AsOf: string;
+  /** The host name of the manager that answers. */
+  Manager: string;
+  /** The host names of the other managers that respond to it, and of those that do not. Both are empty until it has asked. */
+  Responding: string[];
+  Silent: string[];
 }
 
 /** The cluster's health, according to one manager. */
 export interface ClusterStatus {
-  /** True if there are no problems, or only pending ones. */
+  /** True if there are no problems, or only pending ones, and no state is unknown. */
   Healthy: boolean;
+  /** Absent if a leader has just confirmed the state. */
+  Unconfirmed?: Unconfirmed;
   /** The cluster's name, as `creel cluster create` gave it. */
   Name: string;
   /** The leader's host name; empty while there is none. */
@@ -120,4 +135,6 @@ export interface ClusterStatus {
 export interface StatusApi {
   /** Returns the cluster's health and problems. Also works while the cluster has no leader. */
   "GET /creel/status": { response: ClusterStatus };
+  /** Returns the host names of the managers that cannot confirm that they have all acknowledged changes, such as a revocation. */
+  "GET /creel/managers/unreachable": { response: string[] };
 }

@@ -2,7 +2,7 @@ import type { OverviewChanges } from "../api/overview.ts";
 import type { RestClient } from "./calls.ts";
 import { DaemonError } from "./errors.ts";
 
-/** The manager sends a line every five seconds. */
+/** The manager sends a line about every four seconds. */
 const IDLE_TIMEOUT_MS = 15_000;
 
 /** Yields the lines of one connection. Throws if it closes or times out, unless `signal` has aborted. */

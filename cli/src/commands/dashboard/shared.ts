@@ -6,6 +6,7 @@ import { type Context, forEachName } from "../../context.ts";
 import { collect } from "../../options/values.ts";
 import { ago, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { warnOfUnreachableManagers } from "../user/unreachable-managers.ts";
 
 interface PublishOptions {
   allow?: string[];
@@ -50,9 +51,10 @@ export function publish(command: Command, bind: Bind): void {
 /** `creel dashboard unpublish` */
 export function unpublish(command: Command, bind: Bind): void {
   command.action(
-    bind(async ({ client, warn }: Context) => {
-      await client.call("DELETE /creel/dashboard");
-      warn("The dashboard's address and all logins were removed.");
+    bind(async (context: Context) => {
+      await context.client.call("DELETE /creel/dashboard");
+      context.warn("The dashboard's address and all logins were removed.");
+      await warnOfUnreachableManagers(context);
     }),
   );
   examples(command, "creel dashboard unpublish");
@@ -106,6 +108,7 @@ export function revoke(command: Command, bind: Bind): void {
     bind((context: Context, ids: string[]) =>
       forEachName(context, ids, async (id) => {
         await context.client.call("DELETE /creel/dashboard/logins/:id", { params: { id } });
+        await warnOfUnreachableManagers(context);
         return id;
       }),
     ),

@@ -26,7 +26,7 @@ type Row = Task & { name: string; shown: string; node: string };
 
 /** Prints tasks as `docker service ps` does: by slot, the newest first, older ones below with ` \_ `. Returns their number. */
 export async function printTasks(
-  { client, print }: Context,
+  { client, print, warn }: Context,
   apiFilters: Record<string, string[]>,
   o: TaskListOptions,
   isShown: (task: Task) => boolean = () => true,
@@ -55,6 +55,15 @@ export async function printTasks(
     });
   }
   for (const line of await formatList(rows, view(o), o)) print(line);
+  const running = new Set(rows.flatMap(({ Status, NodeID }) => (Status.State === "running" ? [NodeID] : [])));
+  const silent = nodes.filter(({ ID, Status }) => running.has(ID) && Status.State !== "ready");
+  if (isTable && silent.length > 0)
+    warn(
+      `WARNING: no current report from ${silent
+        .map(({ Description }) => Description.Hostname)
+        .sort()
+        .join(", ")}: tasks there have their last known state`,
+    );
   return rows.length;
 }
 

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { plural } from "../../output/format.ts";
+import { plural, wholeSeconds } from "../../output/format.ts";
 import { paint } from "../../output/style.ts";
 
 /** Further problems are only counted, unless `--all` is given. */
@@ -27,7 +27,7 @@ export function status(command: Command, bind: Bind): void {
     .option("--json", "print the status as JSON")
     .addHelpText(
       "after",
-      "\nExits with code 1 if the cluster has problems. Risks do not affect the exit code.",
+      "\nExits with code 1 if the cluster has problems, or its state is unknown. Risks do not affect the exit code.",
     )
     .action(
       bind(async ({ client, print }: Context, o: { all?: boolean; json?: boolean }) => {
@@ -45,6 +45,7 @@ function statusLines(found: ClusterStatus, limit: number): string[] {
   const more = Problems.length > limit ? [`and ${Problems.length - limit} more: see creel status --all`] : [];
   return [
     `${paint(found.Healthy ? "green" : "red", describeHealth(found))}: ${describeCounts(found)}`,
+    ...describeAge(found),
     ...Problems.slice(0, limit).flatMap(problemLines),
     ...more,
     ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines), paint("dim", ACCEPT_HINT)] : []),
@@ -59,16 +60,26 @@ export function riskLines({ Kind, Summary, Advice }: Risk): string[] {
 }
 
 /** "All is well", or "2 problems". */
-export function describeHealth({ Problems }: ClusterStatus): string {
+export function describeHealth({ Healthy, Problems }: ClusterStatus): string {
   const count = Problems.filter(({ Severity }) => Severity !== "pending").length;
   if (count > 0) return plural(count, "problem");
+  if (!Healthy) return "Not known yet";
   return Problems.length === 0 ? "All is well" : "No problems so far";
+}
+
+/** A line that says how old the state is, unless a leader has confirmed it. */
+export function describeAge({ Unconfirmed }: ClusterStatus): string[] {
+  if (!Unconfirmed) return [];
+  const { Manager, AsOf } = Unconfirmed;
+  return [`No leader confirms this state: it is what ${printable(Manager)} knew at ${wholeSeconds(AsOf)}`];
 }
 
 /** "3 nodes, 2 of 3 managers, …" */
 export function describeCounts({ Nodes, Managers, Services, Tasks }: ClusterStatus): string {
-  const text = ({ Well, Total }: Tally, noun: string) =>
-    `${Well === Total ? "" : `${Well} of `}${plural(Total, noun)}`;
+  const text = ({ Well, Total, Unknown }: Tally, noun: string) =>
+    Unknown === Total
+      ? `${plural(Total, noun)} unknown`
+      : `${Well === Total ? "" : `${Well} of `}${plural(Total, noun)}${Unknown ? ` (${Unknown} unknown)` : ""}`;
   return [
     text(Nodes, "node"),
     text(Managers, "manager"),

@@ -4,7 +4,7 @@ import { printable } from "@creel/shared/client/printable";
 import { missingTexts } from "@creel/shared/overview";
 import { paint } from "../../output/style.ts";
 import { truncate, truncateMiddle, visibleWidth } from "../../output/text-width.ts";
-import { describeCounts, describeHealth, MARKS } from "../status/status.ts";
+import { describeAge, describeCounts, describeHealth, MARKS } from "../status/status.ts";
 import type { Model, Pane } from "./model.ts";
 import { HEADINGS, KINDS, type Kind, type Row, SORTS, usageColumns } from "./tables.ts";
 
@@ -41,13 +41,15 @@ function headLines({ overview, connectionError, pane }: Model, width: number): s
     status.Healthy ? "green" : "red",
     `${describeHealth(status)}: ${describeCounts(status)}`,
   );
-  if (pane) return [first];
+  const age = describeAge(status).map((text) => line("red", text));
+  if (pane) return [first, ...age];
   const problems = status.Problems.slice(0, MAX_PROBLEMS).map(({ Severity, Summary }) => {
     const [mark, colour] = MARKS[Severity];
     return line(colour, `${mark} ${Summary}`);
   });
   return [
     first,
+    ...age,
     ...problems,
     ...missingTexts(missing)
       .slice(0, 2)

@@ -6,6 +6,7 @@ import type { Context } from "../../context.ts";
 import { environmentOption } from "../../environments/option.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { warnOfUnreachableManagers } from "./unreachable-managers.ts";
 
 export type GrantOptions = Partial<
   Record<"stack" | "image" | "path" | "capability" | "hostname" | "volume", string[]>
@@ -67,12 +68,14 @@ export function revoke(command: Command, bind: Bind): void {
 }
 
 function changeGrants(operation: "Add" | "Remove") {
-  return async ({ client, print }: Context, name: string, o: GrantOptions): Promise<void> => {
+  return async (context: Context, name: string, o: GrantOptions): Promise<void> => {
+    const { client, print } = context;
     const grants = grantsOf(o);
     if (!grants && !o.stack)
       throw invalid("specify --stack, --image, --path, --capability, --hostname or --volume");
     const body = { [operation]: { ...grants, Stacks: o.stack } };
     print(describe(await client.call("POST /creel/users/:name/grants", { params: { name }, body })));
+    if (operation === "Remove") await warnOfUnreachableManagers(context);
   };
 }
 

@@ -16,6 +16,7 @@ import { formatList, type ListOptions, type ListView, listOptions } from "../../
 import { requireSupportedRelease } from "../../rest/release.ts";
 import { externalManagerAddresses } from "./addresses.ts";
 import { type GrantOptions, grantOptions, grantsOf } from "./grants.ts";
+import { warnOfUnreachableManagers } from "./unreachable-managers.ts";
 
 interface AddOptions extends GrantOptions {
   role: string;
@@ -51,7 +52,8 @@ export function add(command: Command, bind: Bind): void {
   );
 }
 
-async function addUser({ client, print, warn }: Context, name: string, o: AddOptions): Promise<void> {
+async function addUser(context: Context, name: string, o: AddOptions): Promise<void> {
+  const { client, print, warn } = context;
   const path = o.output ?? `${name}.context`;
   if (path !== "-") checkWritable(path, o.replace ?? false);
   else if (process.stdout.isTTY)
@@ -94,6 +96,7 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
   print(`${path} contains their private key: treat it like a password. They can import it with`);
   print(`  creel context import NAME ${path}    (or docker context import)`);
   warn(`They must be able to reach one of: ${user.Hosts.join(", ")}`);
+  if (before) await warnOfUnreachableManagers(context);
 }
 
 function checkWritable(path: string, replace: boolean): void {
@@ -165,6 +168,7 @@ export function rm(command: Command, bind: Bind): void {
     bind((context: Context, names: string[]) =>
       forEachName(context, names, async (name) => {
         await context.client.call("DELETE /creel/users/:name", { params: { name } });
+        await warnOfUnreachableManagers(context);
         return name;
       }),
     ),

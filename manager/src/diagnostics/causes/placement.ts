@@ -2,7 +2,13 @@ import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { awaitedTasks } from "../../orchestration/loops/successors.ts";
 import { type Explanation, explainTask, type Rejection } from "../../orchestration/scheduler/mod.ts";
-import { hasFailedDisk, isPaused, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
+import {
+  hasFailedDisk,
+  isPaused,
+  isUnreported,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
 import { nodeName } from "../../state/task-texts.ts";
 
 const NAMES_SHOWN = 3;
@@ -37,6 +43,7 @@ export function unavailableText(node: Node | undefined): string {
   const state = node?.status?.state ?? NodeState.NODE_STATE_UNKNOWN;
   if (state === NodeState.NODE_STATE_DOWN) return "is down";
   if (state === NodeState.NODE_STATE_DISCONNECTED) return "is disconnected";
+  if (isUnreported(node)) return "has not reported yet";
   if (state !== NodeState.NODE_STATE_READY) return "has not connected yet";
   if (node?.status?.shuttingDown) return "is shutting down";
   if (hasFailedDisk(node)) return "has a failed disk";

@@ -1,4 +1,5 @@
 import { type Millis, maxOf } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskErrorCode } from "@creel/shared/verdict";
 import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
@@ -15,6 +16,7 @@ import {
   isPerNode,
   isReady,
   isUnavailable,
+  isUnreported,
   isWanted,
   type StoreView,
   type TaskRecord,
@@ -41,6 +43,8 @@ export interface ReplicaStatus {
   desired: number;
   /** Running, healthy, and on a node that is ready. */
   running: number;
+  /** Of the missing replicas, those that ran when their node last reported, before an outage of the managers. */
+  unreported: number;
   /** Replicas that exited successfully and are not currently being restarted. */
   completed: number;
   missing: MissingReplica[];
@@ -50,10 +54,22 @@ export interface ReplicaStatus {
   tasks: TaskRecord[];
 }
 
+/** "1 of 3 tasks running, 2 not reported yet" */
+export function runningText({
+  desired,
+  running,
+  unreported,
+}: Pick<ReplicaStatus, "desired" | "running" | "unreported">): string {
+  const tasks = plural(desired, "task");
+  if (unreported > 0 && unreported >= desired) return `${tasks} not reported yet`;
+  return `${running} of ${tasks} running${unreported > 0 ? `, ${unreported} not reported yet` : ""}`;
+}
+
 export function replicaStatusOf(view: StoreView, service: Service, now: Millis): ReplicaStatus {
   const replicas: ReplicaStatus = {
     desired: 0,
     running: 0,
+    unreported: 0,
     completed: 0,
     missing: [],
     failures: [],
@@ -72,7 +88,11 @@ export function replicaStatusOf(view: StoreView, service: Service, now: Millis):
     if (failure) replicas.failures.push(failure);
     if (slot.some((each) => acceptsTraffic(each) && isReady(view.node(each.nodeId)))) replicas.running++;
     else if (hasCompleted(service, task)) replicas.completed++;
-    else replicas.missing.push(missingReplica(view, slot, task, now));
+    else {
+      replicas.missing.push(missingReplica(view, slot, task, now));
+      if (slot.some((each) => acceptsTraffic(each) && isUnreported(view.node(each.nodeId))))
+        replicas.unreported++;
+    }
   }
   const mode = service.spec?.mode;
   if (mode?.$case === "replicatedJob") replicas.desired = mode.value.totalCompletions;

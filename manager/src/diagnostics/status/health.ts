@@ -1,5 +1,6 @@
-import type { ClusterStatus, Severity } from "@creel/shared/api/status";
-import { hasLeft, isJob, isReady, isShuttingDown } from "../../state/store/mod.ts";
+import type { ServiceState } from "@creel/shared/api/overview";
+import type { ClusterStatus, Severity, Unconfirmed } from "@creel/shared/api/status";
+import { hasLeft, isJob, isReady, isShuttingDown, isUnreported } from "../../state/store/mod.ts";
 import { nodeName } from "../causes/format.ts";
 import { type DetectedProblem, toProblem } from "../causes/problem.ts";
 import { lostAddressProblems } from "./addresses.ts";
@@ -8,7 +9,7 @@ import { clearTextProblems } from "./clear-text.ts";
 import { clusterName } from "./cluster-name.ts";
 import { damagedImageProblems } from "./damaged-images.ts";
 import { expiryProblems } from "./expiry.ts";
-import { detectManagerProblems, detectNodeProblems, managerTally, type RaftHealth } from "./nodes.ts";
+import { detectManagerProblems, detectNodeProblems, managerTally, type RaftHealth, tally } from "./nodes.ts";
 import { oomProblems } from "./out-of-memory.ts";
 import { risksOf } from "./risks.ts";
 import { withCommonCauses } from "./root-causes.ts";
@@ -66,26 +67,39 @@ export function healthOf(context: StatusContext, raft: RaftHealth): Health {
   return { ...context, raft, services, problems: detected.sort((a, b) => rank(a) - rank(b)) };
 }
 
-export function statusOf({ view, sources, raft, services, problems }: Health): ClusterStatus {
+/** With `Unconfirmed`, the state may be out of date, so nothing counts as healthy but the managers that respond. */
+export function statusOf(
+  { view, sources, raft, services, problems }: Health,
+  Unconfirmed?: Unconfirmed,
+): ClusterStatus {
   const nodes = view.nodes().filter((node) => !hasLeft(node));
-  const { Well, Total } = managerTally(view, raft);
+  const { lost: _, ...managers } = managerTally(view, raft);
   const longRunning = services.filter(({ service }) => !isJob(service));
   const sum = (of: (each: ServiceHealth) => number) =>
     longRunning.reduce((total, each) => total + of(each), 0);
+  const inState = (...states: ServiceState[]) =>
+    longRunning.filter(({ state }) => states.includes(state)).length;
+  const count: typeof tally = Unconfirmed ? (_, total) => tally(0, total, total) : tally;
   return {
-    Healthy: problems.every(({ Severity }) => Severity === "pending"),
+    Healthy:
+      !Unconfirmed && !nodes.some(isUnreported) && problems.every(({ Severity }) => Severity === "pending"),
+    ...(Unconfirmed && { Unconfirmed }),
     Name: clusterName(view),
     Leader: nodeName(view, raft.leaderId),
-    Nodes: { Well: nodes.filter(isReady).length, Total: nodes.length },
-    Managers: { Well, Total },
-    Services: {
-      Well: longRunning.filter(({ state }) => state !== "down" && state !== "degraded").length,
-      Total: longRunning.length,
-    },
-    Tasks: {
-      Well: sum(({ replicas }) => replicas.running),
-      Total: sum(({ replicas }) => replicas.desired - replicas.completed),
-    },
+    Nodes: count(nodes.filter(isReady).length, nodes.length, nodes.filter(isUnreported).length),
+    Managers: Unconfirmed?.Responding.length
+      ? tally(Unconfirmed.Responding.length + 1, managers.Total, 0)
+      : managers,
+    Services: count(
+      longRunning.length - inState("down", "degraded", "unknown"),
+      longRunning.length,
+      inState("unknown"),
+    ),
+    Tasks: count(
+      sum(({ replicas }) => replicas.running),
+      sum(({ replicas }) => replicas.desired - replicas.completed),
+      sum(({ replicas }) => replicas.unreported),
+    ),
     Problems: problems.slice(0, MAX_PROBLEMS).map(toProblem),
     Risks: risksOf(view, sources),
   };

@@ -1,13 +1,15 @@
-import { type Clock, type Millis, sleep, withTimeout } from "@creel/shared";
+import { type Clock, type Millis, sleep } from "@creel/shared";
 import type { OverviewChanges } from "@creel/shared/api/overview";
-import type { ClusterStatus } from "@creel/shared/api/status";
+import type { ClusterStatus, Unconfirmed } from "@creel/shared/api/status";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftServer, RaftStatus } from "node-raft-server";
 import type { Replica } from "../../state/replica/replica.ts";
 import { isReady } from "../../state/store/mod.ts";
+import { nodeName } from "../causes/format.ts";
 import { ClusterUsage, type HistoryQuery } from "../usage/cluster-usage.ts";
 import type { DeploymentMarks } from "../usage/deployment-marks.ts";
 import { LiveUsage } from "../usage/live-usage.ts";
@@ -18,6 +20,7 @@ import type { StatusSource } from "./services.ts";
 import { summariesOf } from "./summaries.ts";
 import {
   fullLogProblem,
+  isUpToDate,
   missingReports,
   unresponsiveManagers,
   withReports,
@@ -28,6 +31,8 @@ import { changeReader, type Snapshot } from "./watch.ts";
 
 /** How long a status waits for a leader: longer than an election takes. */
 const LEADER_WAIT_MS = 5_000;
+/** How long a line of a watch waits for the leader's confirmation. */
+const CONFIRM_WAIT_MS = 3_000;
 /** Watchers share a snapshot for this long, unless the state changes. */
 const SNAPSHOT_MS = 2_000;
 /**
@@ -41,7 +46,8 @@ const VERDICT_PACE = { batchMs: 50, idleMs: 200 };
 interface ProbeResults {
   /** The store index at the time of the probe. */
   index: number;
-  silent: string[];
+  /** Undefined if there was a leader. */
+  silent: string[] | undefined;
   reports: Action[];
 }
 
@@ -62,13 +68,15 @@ export class Monitor {
   readonly #liveUsage: LiveUsage;
   readonly #listeners = new Set<() => void>();
   readonly #stopped = new AbortController();
-  #snapshot: { at: Millis; value: Snapshot } | undefined;
+  #snapshot: { at: Millis; isConfirmed: boolean; value: Snapshot } | undefined;
   #probeResults: ProbeResults | undefined;
   #probing: Promise<void> | undefined;
   /** When this manager's log ran out of disk space; undefined if it has space or another manager leads. */
   #fullSince: Millis | undefined;
   #leader = 0;
   #leaderlessSince: Millis;
+  /** When this manager was last in contact with a leader; 0 if not since its start. */
+  #confirmedAt: Millis = 0;
 
   constructor(options: MonitorOptions) {
     const { replica, peers, clock } = options;
@@ -87,7 +95,7 @@ export class Monitor {
     const isFull = diskFull && (leader === 0 || leader === id);
     this.#fullSince = isFull ? (this.#fullSince ?? this.#options.clock.now()) : undefined;
     if (leader === this.#leader) return;
-    if (leader === 0) this.#leaderlessSince = this.#options.clock.now();
+    if (leader === 0) this.#leaderlessSince = this.#confirmedAt = this.#options.clock.now();
     this.#leader = leader;
     this.#changed();
   }
@@ -122,13 +130,26 @@ export class Monitor {
     return healthOf({ view: replica.view(), now: clock.now(), sources }, this.raftHealth());
   }
 
-  /** The cluster's status. Linearizable if there is a leader. */
+  /** The cluster's status. Linearizable, unless it says that it is unconfirmed. */
   async status(): Promise<ClusterStatus> {
-    const { replica, clock } = this.#options;
-    // the status itself reports a missing leader
-    await withTimeout(clock, LEADER_WAIT_MS, "the leader", replica.linearizableView()).catch(() => {});
+    const isConfirmed = await this.#confirm(LEADER_WAIT_MS);
     await this.#probeNodes();
-    return statusOf(this.#observedHealth());
+    return statusOf(this.#observedHealth(), isConfirmed ? undefined : this.#unconfirmed());
+  }
+
+  /** The host names of the other managers that may lack a change that was acknowledged before the call. */
+  async unreachableManagers(): Promise<string[]> {
+    const { replica, peers } = this.#options;
+    const { selfId } = this.raftHealth();
+    const names = replica
+      .view()
+      .nodes()
+      .map(async (node) =>
+        !node.manager || node.id === selfId || (await isUpToDate(node.id, node.manager, peers))
+          ? []
+          : [hostnameOf(node)],
+      );
+    return (await Promise.all(names)).flat().sort();
   }
 
   /** Resource usage of the given services' tasks, or of all containers if `serviceIds` is empty. */
@@ -145,7 +166,9 @@ export class Monitor {
   /** The state and its changes, until `signal` aborts or the manager stops. */
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges> {
     const changesTo = changeReader(this.#liveUsage, this.#activity, this.#options.clock);
-    return this.#follow(() => changesTo(this.#currentSnapshot()), OVERVIEW_PACE, signal, this.#liveUsage);
+    const read = async () =>
+      changesTo(this.#currentSnapshot(this.#leader !== 0 && (await this.#confirm(CONFIRM_WAIT_MS))));
+    return this.#follow(read, OVERVIEW_PACE, signal, this.#liveUsage);
   }
 
   /** The verdicts on some services whenever they may have changed, until `signal` aborts or the manager stops. */
@@ -160,7 +183,7 @@ export class Monitor {
 
   /** Yields the result of `read` at once, and after changes of the state or of `usage`. Nothing is queued for a slow reader. */
   async *#follow<T>(
-    read: () => T,
+    read: () => T | Promise<T>,
     { batchMs, idleMs }: typeof OVERVIEW_PACE,
     until: AbortSignal,
     usage?: LiveUsage,
@@ -186,6 +209,35 @@ export class Monitor {
     }
   }
 
+  /** Whether a leader confirms in time that this manager's state is current. */
+  async #confirm(timeoutMs: Millis): Promise<boolean> {
+    const { replica, clock } = this.#options;
+    // No other manager can know more, and the nodes are asked directly.
+    if (this.#fullSince !== undefined && replica.status().peers.length === 1) return true;
+    // the status itself reports the failure
+    const view = await replica.linearizableView(timeoutMs).catch(() => undefined);
+    if (view) this.#confirmedAt = clock.now();
+    return view !== undefined;
+  }
+
+  #unconfirmed(): Unconfirmed {
+    const view = this.#options.replica.view();
+    const { selfId } = this.raftHealth();
+    const silent = this.#probeResults?.silent;
+    const others = silent ? view.nodes().filter(({ id, manager }) => manager && id !== selfId) : [];
+    const named = (isSilent: boolean) =>
+      others
+        .filter(({ id }) => silent?.includes(id) === isSilent)
+        .map(hostnameOf)
+        .sort();
+    return {
+      AsOf: new Date(this.#confirmedAt || view.time).toISOString(),
+      Manager: nodeName(view, selfId),
+      Responding: named(false),
+      Silent: named(true),
+    };
+  }
+
   get #isStoreStalled(): boolean {
     return this.#leader === 0 || this.#fullSince !== undefined;
   }
@@ -198,7 +250,7 @@ export class Monitor {
     const { replica, peers, clock } = this.#options;
     const view = replica.view();
     this.#probing ??= Promise.all([
-      this.#leader === 0 ? unresponsiveManagers(view, this.raftHealth().selfId, peers) : [],
+      this.#leader === 0 ? unresponsiveManagers(view, this.raftHealth().selfId, peers) : undefined,
       this.#fullSince === undefined ? [] : missingReports(view, this.#usage, clock.now()),
     ]).then(([silent, reports]) => {
       this.#probeResults = { index: view.index, silent, reports };
@@ -218,18 +270,19 @@ export class Monitor {
     const full = this.#fullSince === undefined ? [] : [fullLogProblem(view, raft.selfId, this.#fullSince)];
     const problems = [
       ...full,
-      ...health.problems.map((each) => withUnresponsiveManagers(each, view, probed.silent)),
+      ...health.problems.map((each) => withUnresponsiveManagers(each, view, probed.silent ?? [])),
     ];
     return { ...health, problems };
   }
 
-  #currentSnapshot(): Snapshot {
+  #currentSnapshot(isConfirmed: boolean): Snapshot {
     const at = this.#options.clock.now();
-    if (!this.#snapshot || Math.abs(at - this.#snapshot.at) >= SNAPSHOT_MS) {
+    if (this.#snapshot?.isConfirmed !== isConfirmed || Math.abs(at - this.#snapshot.at) >= SNAPSHOT_MS) {
       void this.#probeNodes();
       const health = this.#observedHealth();
-      const value = { index: health.view.index, status: statusOf(health), ...summariesOf(health) };
-      this.#snapshot = { at, value };
+      const status = statusOf(health, isConfirmed ? undefined : this.#unconfirmed());
+      const value = { index: health.view.index, status, ...summariesOf(health) };
+      this.#snapshot = { at, isConfirmed, value };
     }
     return this.#snapshot.value;
   }

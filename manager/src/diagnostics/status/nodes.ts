@@ -9,7 +9,15 @@ import { placeText } from "@creel/shared/places";
 import { nodeTooOldError } from "../../cluster/membership/feature-level.ts";
 import { unmanagedTasks } from "../../orchestration/loops/lost-tasks.ts";
 import { diskProblems } from "../../state/locations/places.ts";
-import { hasLeft, isDown, isDrained, isReady, isRebooting, type StoreView } from "../../state/store/mod.ts";
+import {
+  hasLeft,
+  isDown,
+  isDrained,
+  isReady,
+  isRebooting,
+  isUnreported,
+  type StoreView,
+} from "../../state/store/mod.ts";
 import { nodeName } from "../causes/format.ts";
 import { causeLines, type DetectedProblem, type DiagnosticContext } from "../causes/problem.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
@@ -74,7 +82,11 @@ export function detectNodeProblems(context: DiagnosticContext): DetectedProblem[
         ],
       });
     } else if (!isReady(node)) {
-      const state = isDown(node) ? "is down" : "has not connected yet";
+      const state = isDown(node)
+        ? "is down"
+        : isUnreported(node)
+          ? "has not reported yet"
+          : "has not connected yet";
       const isExpected = isRebooting(node, now);
       problems.push({
         ID: nodeDownId(node.id),
@@ -133,11 +145,16 @@ function detectDiskProblems(view: StoreView, node: Node): DetectedProblem[] {
   ];
 }
 
+export function tally(Well: number, Total: number, Unknown: number): Tally {
+  return { Well, Total, ...(Unknown > 0 && { Unknown }) };
+}
+
 /** Counts all managers and the reachable ones. */
 export function managerTally(view: StoreView, raft: RaftHealth): Tally & { lost: Node[] } {
   const managers = view.nodes().filter((node) => node.manager);
-  const lost = managers.filter((node) => !raft.isReachable(node.id));
-  return { Well: managers.length - lost.length, Total: managers.length, lost };
+  const missing = managers.filter((node) => !raft.isReachable(node.id));
+  const lost = missing.filter((node) => !isUnreported(node));
+  return { ...tally(managers.length - missing.length, managers.length, missing.length - lost.length), lost };
 }
 
 /** Problems of the managers as a group. */
@@ -156,8 +173,8 @@ export function detectManagerProblems(view: StoreView, raft: RaftHealth, now: Mi
     }),
   );
   if (raft.leaderId === "") return [noLeaderProblem(view, raft), ...problems];
-  const { Well, Total, lost } = managerTally(view, raft);
-  if (lost.length === 0 || Well > quorumOf(Total)) return problems;
+  const { Well, Total, Unknown = 0, lost } = managerTally(view, raft);
+  if (lost.length === 0 || Well + Unknown > quorumOf(Total)) return problems;
   const down = lost.filter(isDown);
   const [only] = lost;
   const names = lost.map(hostnameOf).join(", ");

@@ -25,7 +25,7 @@ import {
   type DiagnosticContext,
   serviceSubject,
 } from "../causes/problem.ts";
-import type { ReplicaStatus } from "../causes/replicas.ts";
+import { type ReplicaStatus, runningText } from "../causes/replicas.ts";
 import { START_GRACE_MS } from "../causes/shortfall.ts";
 import { findUnavailableImage } from "../causes/unavailable-image.ts";
 import { unhealthySuffix } from "../causes/unhealthy.ts";
@@ -99,9 +99,14 @@ export function serviceHealth(context: StatusContext, service: Service, holdReas
   return { service, replicas, portFailures, problems, state, isOnHold };
 }
 
-function stateOf(service: Service, { running }: ReplicaStatus, mainProblem?: DetectedProblem): ServiceState {
+function stateOf(
+  service: Service,
+  { running, unreported }: ReplicaStatus,
+  mainProblem?: DetectedProblem,
+): ServiceState {
   if (mainProblem && mainProblem.Severity !== "pending")
     return mainProblem.Severity === "critical" ? "down" : "degraded";
+  if (unreported > 0) return "unknown";
   if (isUpdating(service)) return "updating";
   if (mainProblem) return "starting";
   return running === 0 ? "stopped" : "running";
@@ -142,18 +147,18 @@ function isRejected(view: StoreView, { id }: Service, known: TaskRecord): boolea
 function replicaProblem(
   context: DiagnosticContext,
   service: Service,
-  { replicas: { desired, running, missing }, shortfall }: Verdict,
+  { replicas: { desired, running, unreported, missing }, shortfall }: Verdict,
 ): DetectedProblem | undefined {
   if (!shortfall) return undefined;
   const Subject = serviceSubject(service);
-  const count = `${running} of ${plural(desired, "task")} running${unhealthySuffix(context.view, service)}`;
+  const count = runningText({ desired, running, unreported }) + unhealthySuffix(context.view, service);
   const common = {
     ID: `service/${service.id}`,
     Subject,
     since: shortfall.since,
     causes: () => causeLines(whyService(context, service), (cause) => !isUpdateCause(cause)),
   };
-  const Severity = running === 0 ? "critical" : "warning";
+  const Severity = running + unreported === 0 ? "critical" : "warning";
   if (shortfall.code === "failing") {
     // `why` has no causes between a task's exit and its replacement
     const failure = shortfall.task;
@@ -179,7 +184,7 @@ function replicaProblem(
   return {
     ...common,
     Kind: "replicas-missing",
-    Severity: shortfall.code === "starting" ? "pending" : Severity,
+    Severity: shortfall.code === "starting" || unreported === missing.length ? "pending" : Severity,
     Summary: `${Subject.Name}: ${count}`,
     alertDelay: ALERT_DELAY_MS,
     ...(lostNodeId !== "" && { CausedBy: nodeDownId(lostNodeId) }),

@@ -33,6 +33,7 @@ const STACK_STATES: StackSummary["State"][] = [
   "down",
   "failed",
   "degraded",
+  "unknown",
   "deploying",
   "updating",
   "starting",

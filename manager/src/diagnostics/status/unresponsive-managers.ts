@@ -50,20 +50,27 @@ export async function othersHaveLeader(
   peers: NodeConnector,
 ): Promise<boolean> {
   const responses = view.nodes().map(async (node) => {
-    const { id, manager } = node;
-    if (id === selfId) return false;
-    if (!manager) return await hasSession(node, peers);
-    using peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
-    try {
-      // this call succeeds only after a read from the leader
-      await peer.calls.standing({ raftId: manager.raftId });
-      return true;
-    } catch {
-      // a failed call is the probe's result
-      return false;
-    }
+    if (node.id === selfId) return false;
+    return await (node.manager ? isUpToDate(node.id, node.manager, peers) : hasSession(node, peers));
   });
   return (await Promise.all(responses)).includes(true);
+}
+
+/** Whether a manager responds, and has applied every change that was acknowledged before the call. */
+export async function isUpToDate(
+  nodeId: string,
+  { addr, raftId }: NonNullable<Node["manager"]>,
+  peers: NodeConnector,
+): Promise<boolean> {
+  using peer = peers.open<MembershipServer>(MembershipService, addr, { nodeId }, TIMEOUT_MS);
+  try {
+    // this call succeeds only after a read from the leader
+    await peer.calls.standing({ raftId });
+    return true;
+  } catch {
+    // a failed call is the probe's result
+    return false;
+  }
 }
 
 async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {

@@ -12,7 +12,14 @@ import {
   failureWeight,
 } from "../../orchestration/scheduler/mod.ts";
 import { diskProblems } from "../../state/locations/places.ts";
-import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
+import {
+  hasFailed,
+  isLive,
+  isUnreported,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../../state/store/mod.ts";
 import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
 import { unavailableText } from "../causes/placement.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
@@ -44,10 +51,13 @@ export function whyNode({ view, now, sources }: DiagnosticContext, node: Node): 
   return { kind: "node", id: node.id, name: hostnameOf(node), now, summary, stuck: "", causes };
 }
 
-function stateCauses({ status, meta }: Node): WhyCause[] {
+function stateCauses(node: Node): WhyCause[] {
+  const { status, meta } = node;
   const since = status?.since || meta?.createdAt || 0;
   const message = status?.message ? `: ${status.message.replace(/^heartbeat failure: /, "")}` : "";
-  const state = (status && STATE_TEXTS[status.state]) ?? "its agent has not connected yet";
+  const state =
+    (status && STATE_TEXTS[status.state]) ??
+    `its agent has not ${isUnreported(node) ? "reported" : "connected"} yet`;
   return [newCause("node-state", since, `${state}${message}`)];
 }
 

@@ -20,6 +20,7 @@ import { affinityCauses } from "../causes/affinity.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { currentPortFailures, portCauses } from "../causes/ports.ts";
 import type { DiagnosticContext } from "../causes/problem.ts";
+import { runningText } from "../causes/replicas.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { crashLogOf, pastCauses, presentCauses, type WhyCache } from "../causes/task.ts";
 import { findUnavailableImage } from "../causes/unavailable-image.ts";
@@ -142,10 +143,10 @@ function updateCauses(view: StoreView, service: Service): WhyCause[] {
 
 function summary(view: StoreView, service: Service, { replicas }: Verdict): string {
   const name = service.spec?.name ?? service.id;
-  const { desired: wanted, running, completed } = replicas;
+  const { running, completed } = replicas;
   if (isJob(service)) return `${name}: ${plural(completed, "task")} completed, ${running} running`;
   if (service.stopped) return `${name}: stopped; start it with creel compose start`;
   if (isStablyAsleep(view, service)) return `${name}: asleep`;
   const notServing = currentPortFailures(view, service).length;
-  return `${name}: ${running} of ${plural(wanted, "task")} running${unhealthySuffix(view, service)}${notServing > 0 ? `, ${notServing} not serving` : ""}`;
+  return `${name}: ${runningText(replicas)}${unhealthySuffix(view, service)}${notServing > 0 ? `, ${notServing} not serving` : ""}`;
 }

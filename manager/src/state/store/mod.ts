@@ -29,6 +29,7 @@ export {
   isRebooting,
   isShuttingDown,
   isUnavailable,
+  isUnreported,
   LEFT,
 } from "./node-state.ts";
 export { findPortClash, isIngress, portName, taskPorts } from "./published-ports.ts";

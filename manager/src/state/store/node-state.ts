@@ -25,6 +25,12 @@ export function isAwaited({ status }: Node): boolean {
   return status?.state === NodeState.NODE_STATE_UNKNOWN && status.since !== 0;
 }
 
+/** Whether the node was ready before an outage of the managers, and has not reported since. */
+export function isUnreported(node: Node | undefined): boolean {
+  const status = node?.status;
+  return status?.state === NodeState.NODE_STATE_UNKNOWN && status.since !== 0 && !status.survivors;
+}
+
 export function isDrained(node: Node | undefined): boolean {
   return node?.spec?.availability === Availability.AVAILABILITY_DRAIN;
 }

@@ -1,0 +1,16 @@
+import type { Context } from "../../context.ts";
+import { errorText } from "../../error.ts";
+
+/** After access was revoked, names the managers that may not know of it. */
+export async function warnOfUnreachableManagers({ client, warn }: Context): Promise<void> {
+  try {
+    const names = await client.call("GET /creel/managers/unreachable");
+    if (names.length > 0)
+      warn(
+        `WARNING: could not reach ${names.join(", ")}. A manager that is cut off changes nothing, but still accepts revoked ` +
+          "certificates until it is back, and revoked dashboard logins for a minute.",
+      );
+  } catch (error) {
+    warn(`WARNING: could not check that all managers have the change: ${errorText(error)}`);
+  }
+}
