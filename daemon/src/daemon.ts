@@ -149,8 +149,7 @@ export async function startDaemon(
       onManager(member) {
         userPort.follow(context, member);
         stopDashboard?.();
-        stopDashboard =
-          member && followDashboard(context, member.manager, (port) => proxy.setDashboardPort(port));
+        stopDashboard = member && followDashboard(context, member.manager, proxy);
       },
       engineSupervisor,
       plugins: new ManagedPlugins(engine, registry, (...event) => events.publishLocal("plugin", ...event)),

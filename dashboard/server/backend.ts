@@ -1,4 +1,4 @@
-import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { StreamLine } from "@creel/shared/api/dashboard";
 import type { RestClient } from "@creel/shared/client/calls";
 
 /** The server's connection to the cluster, on behalf of one user. */
@@ -9,5 +9,5 @@ export interface Backend {
   author: string;
   /** Whether specs are withheld even from users who may read them, since they often hold passwords. */
   hidesValues?: boolean;
-  watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
+  watch(signal: AbortSignal): AsyncIterable<StreamLine>;
 }

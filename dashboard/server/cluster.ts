@@ -17,6 +17,8 @@ export interface Cluster {
   clock: Clock;
   /** This manager's local state, which is available even without a leader. */
   view(): View;
+  /** Whether no leader has confirmed `view` for a minute, so that it may lack revocations. */
+  isOutOfDate(): boolean;
   /** Includes every change that was acknowledged before the call. */
   latestView(): Promise<View>;
   /** Fails with `out_of_sequence` if the stored login has changed since it was read. */

@@ -57,8 +57,11 @@ export async function servePageRequest(
     signal: closed.signal,
   });
   if (!result) throw new HttpError(404, `no such dashboard endpoint: ${route}`);
-  if ("json" in result) sendJson(response, 200, result.json);
-  else await sendLines(response, result.lines, closed.signal);
+  if ("json" in result) return sendJson(response, 200, result.json);
+  // fails only if the page has gone, which also ends the other lines
+  if (result.log) sendLines(response, result.log, closed.signal).catch(() => {});
+  await sendLines(response, result.lines, closed.signal);
+  response.end();
 }
 
 export class HttpError extends Error {
@@ -97,8 +100,8 @@ async function sendLines(
   signal: AbortSignal,
 ): Promise<void> {
   for await (const line of lines) {
+    if (response.writableEnded) return;
     if (!response.headersSent) response.writeHead(200, { "content-type": "application/x-ndjson" });
     if (!response.write(`${JSON.stringify(line)}\n`)) await once(response, "drain", { signal });
   }
-  response.end();
 }

@@ -1,9 +1,9 @@
 import { READ_CALLS } from "@creel/shared/api/dashboard";
 import type { Service } from "@creel/shared/api/services";
-import { followLog } from "@creel/shared/client/follow-log";
 import { readAll } from "@creel/shared/streams";
 import { applyAction, parseAction, planAction } from "./actions.ts";
 import type { Backend } from "./backend.ts";
+import { logLines } from "./log.ts";
 
 /** A dashboard request that has passed the origin and token checks. */
 export interface PageRequest {
@@ -18,16 +18,19 @@ export interface PageRequest {
 export async function handlePageRequest(
   backend: Backend,
   { route, query, body, signal }: PageRequest,
-): Promise<{ json: unknown } | { lines: AsyncIterable<unknown> } | undefined> {
+): Promise<{ json: unknown } | { lines: AsyncIterable<unknown>; log?: AsyncIterable<unknown> } | undefined> {
   const { client } = backend;
   const text = (name: string) => query.get(name) ?? "";
   switch (route) {
-    case "GET /api/watch":
-      return { lines: backend.watch(signal) };
-    case "GET /api/logs": {
+    case "GET /api/watch": {
+      const lines = backend.watch(signal);
+      if (!query.has("id")) return { lines };
       const times = { since: text("since"), until: text("until") };
-      const wanted = { id: text("id"), service: text("service"), search: text("search"), ...times };
-      return { lines: followLog(client, wanted, signal) };
+      const search = { search: text("search"), isPattern: text("isPattern") === "true" };
+      return {
+        lines,
+        log: logLines(client, { id: text("id"), service: text("service"), ...search, ...times }, signal),
+      };
     }
     case "POST /api/plan":
       return { json: await planAction(backend, parseAction(body)) };

@@ -1,5 +1,8 @@
 // Serves the dashboard's shared address, behind the proxies. The README has the model.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { StreamLine } from "@creel/shared/api/dashboard";
+import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { Unconfirmed } from "@creel/shared/api/status";
 import { watchOnce } from "@creel/shared/client/watch";
 import { dashboardOf, PROXY_KEY_HEADER, tokenHash } from "@creel/shared/kinds/dashboard";
 import { clientOver } from "./client.ts";
@@ -39,7 +42,7 @@ export class SharedAddress {
     this.server.maxConnections = MAX_CONNECTIONS;
   }
 
-  /** To be called after each change of users, logins or the address. */
+  /** To be called after each change of users, logins, the address or `isOutOfDate`. */
   recheck(): void {
     for (const check of this.#open) check();
   }
@@ -84,8 +87,13 @@ export class SharedAddress {
       response.setHeader("set-cookie", await endSession(cluster, token, from));
       return sendJson(response, 200, {});
     }
+    if (cluster.isOutOfDate()) {
+      if (route !== "GET /api/watch") throw new HttpError(503, "this manager has had no leader for a minute");
+      url.search = "";
+    }
     const accessOf = (current: Principal | undefined) =>
-      current && `${dashboardOf(cluster.view())?.meta.version} ${current.user.stacks}`;
+      current &&
+      `${dashboardOf(cluster.view())?.meta.version} ${current.user.stacks} ${cluster.isOutOfDate()}`;
     const granted = accessOf(principal);
     await this.#serveUser(
       principal,
@@ -118,12 +126,22 @@ export class SharedAddress {
     try {
       check();
       const client = clientOver(() => this.#cluster.connect(user, from), clock, revoked.signal);
-      const watch = (signal: AbortSignal) => watchOnce(client, signal);
+      const watch = (signal: AbortSignal) =>
+        this.#cluster.isOutOfDate() ? withheld(watchOnce(client, signal)) : watchOnce(client, signal);
       await servePageRequest({ client, watch, author: user.name, hidesValues: true }, request, url, response);
     } finally {
       expiry.cancel();
       this.#open.delete(check);
     }
+  }
+}
+
+/** Reduces the cluster's changes to which managers respond. */
+async function* withheld(lines: AsyncIterable<OverviewChanges>): AsyncGenerator<StreamLine> {
+  let Withheld: Unconfirmed | undefined;
+  for await (const { Status } of lines) {
+    if (Status) Withheld = Status.Unconfirmed;
+    if (Withheld) yield { Withheld };
   }
 }
 

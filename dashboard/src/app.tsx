@@ -2,10 +2,11 @@ import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { href, usePath } from "./address.ts";
 import { isShared } from "./api.ts";
-import { cluster, lost, useCluster } from "./cluster.ts";
-import { count, timeOfDay } from "./format.ts";
+import { cluster, isLive, lost, unconfirmed, useCluster } from "./cluster.ts";
+import { count } from "./format.ts";
 import { LogoutButton } from "./login/logout-button.tsx";
 import { Empty, Page } from "./parts/basics.tsx";
+import { FreshnessBadge, FreshnessBanner } from "./parts/freshness.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
 import { DeploymentView } from "./views/deployment.tsx";
 import { DeploymentsView } from "./views/deployments.tsx";
@@ -89,8 +90,10 @@ export function App() {
     <>
       <Sidebar current={section} skip={() => main.current?.focus()} />
       <main ref={main} tabIndex={-1}>
-        <div role="alert">{lost && lost.status !== 401 && <LostBanner />}</div>
-        <div key={path.slice(0, 2).join("/")} class={lost ? "view stale" : "view"}>
+        <div role="alert">
+          <FreshnessBanner />
+        </div>
+        <div key={path.slice(0, 2).join("/")} class={isLive() ? "view" : "view stale"}>
           <Content section={section} rest={rest} />
         </div>
       </main>
@@ -108,20 +111,8 @@ function Content({ section, rest }: { section: Section | undefined; rest: string
       </Page>
     );
   }
-  if (!cluster.status) return <Page title="Connecting…" />;
+  if (!cluster.status) return <Page title={unconfirmed ? "The cluster's state is unknown" : "Connecting…"} />;
   return section ? section.view(rest) : <Page title="Page not found" />;
-}
-
-function LostBanner() {
-  return (
-    <p class="lost">
-      <Icon name="problem" />
-      <span>
-        <strong>Connection lost.</strong> {lost?.message}
-        {cluster.status && ` — showing the cluster as of ${timeOfDay(cluster.now)}.`} Reconnecting…
-      </span>
-    </p>
-  );
 }
 
 function Sidebar({ current, skip }: { current: Section | undefined; skip(): void }) {
@@ -160,9 +151,7 @@ function Sidebar({ current, skip }: { current: Section | undefined; skip(): void
         ))}
       </nav>
       <div class="session">
-        <span class={`state ${lost ? "bad" : status ? "good" : "idle"}`}>
-          {lost ? "Offline" : status ? "Live" : "Connecting"}
-        </span>
+        <FreshnessBadge />
         <span class="muted who">{[caller?.Name, caller?.Role].filter(Boolean).join(" · ")}</span>
         {isShared && <LogoutButton />}
         <ThemeButton />

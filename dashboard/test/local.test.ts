@@ -120,9 +120,24 @@ describe("the dashboard on the loopback interface", () => {
     await stopped;
   });
 
-  it("asks for the log that the page names", async () => {
-    api.answers["GET /creel/logs"] = ({ query }: { query: object }) => assert.fail(JSON.stringify(query));
-    assert.match(await read("GET /api/logs?id=s1&since=5"), /since\\":\\"5\\",\\"until\\":\\"\\".*s1/);
+  it("adds a log to the stream, and asks for it again after a failure but not after a refusal", async () => {
+    const queries: { since: string; grep: string; service: string[] }[] = [];
+    const refused = Promise.withResolvers<void>();
+    api.answers["GET /creel/logs"] = ({ query }: { query: (typeof queries)[0] }) => {
+      if (queries.push(query) === 1) throw new DaemonError(503, "no leader");
+      setImmediate(refused.resolve);
+      throw new DaemonError(403, "not yours");
+    };
+    api.answers.watch = async function* () {
+      await refused.promise;
+      yield 1;
+    };
+    assert.match(
+      await read("GET /api/watch?id=s1&since=5&search=/a.b/"),
+      /^.*"End":"The log is interrupted: no leader".*\n.*"End":"not yours".*\n1\n$/,
+    );
+    const asked = queries.map(({ since, grep, service }) => `${service} ${since} ${grep}`);
+    assert.deepEqual(asked, Array(2).fill("s1 5 (?i)/a\\.b/"));
   });
 
   it("says so if its port is taken", async () => {

@@ -26,6 +26,7 @@ class State {
   view = this.#viewAt(0);
   /** The view of a manager that lags behind, until it catches up. */
   staleView: View | undefined;
+  isOutOfDate = false;
   /** What happens while the latest view is on its way to a request. */
   onLatestView = (): void => {};
 
@@ -57,9 +58,10 @@ describe("the dashboard's shared address", () => {
   let passkey: Authenticator;
   let audited: string[];
   const SERVICE = { ID: "1", Spec: { Name: "db", TaskTemplate: { ContainerSpec: { Env: ["A=hunter2"] } } } };
+  const CHANGES = { Status: { Unconfirmed: { Manager: "node3" } }, Services: { 1: { Name: "db" } } };
   /** A fake REST API, whose watch stream never ends. */
   const api = createServer(({ url = "", method }, response) => {
-    if (url.includes("watch")) response.write("{}\n");
+    if (url.includes("watch")) response.write(`${JSON.stringify(CHANGES)}\n`);
     else if (url.includes("volumes")) response.writeHead(400).end('{"message":"refused"}');
     else if (url.includes("deployments")) response.end('[{"Number":7}]');
     else response.end(method === "POST" ? "" : JSON.stringify([SERVICE]));
@@ -114,6 +116,7 @@ describe("the dashboard's shared address", () => {
         },
       },
       view: () => state.staleView ?? state.view,
+      isOutOfDate: () => state.isOutOfDate,
       async latestView() {
         state.staleView = undefined;
         const { view } = state;
@@ -345,6 +348,25 @@ describe("the dashboard's shared address", () => {
     assert.equal(await status("/api/creel/jobs", undefined, session), 401);
     api.off("request", replaceUser);
     assert.deepEqual(methods, ["GET"]);
+  });
+
+  it("says only which managers respond while it cannot know of revocations", async () => {
+    const session = sessionOf(await register());
+    const setOutOfDate = (value: boolean) => {
+      state.isOutOfDate = value;
+      managers[0]!.recheck();
+    };
+    const stream = await send("/api/watch", undefined, session);
+    setOutOfDate(true);
+    await assert.rejects(stream.text(), /terminated/);
+    assert.equal(await status("/api/creel/jobs", undefined, session), 503);
+    assert.equal(await status("/api/plan", { Kind: "backup", ID: "data" }, session), 503);
+    assert.equal(await status("/api/watch"), 401);
+    const reader = (await send("/api/watch?id=1", undefined, session)).body!.getReader();
+    assert.equal(`${Buffer.from((await reader.read()).value)}`, '{"Withheld":{"Manager":"node3"}}\n');
+    setOutOfDate(false);
+    await assert.rejects(reader.read(), /terminated/);
+    assert.equal(await status("/api/creel/jobs", undefined, session), 200);
   });
 
   const endings: [string, () => void, number][] = [

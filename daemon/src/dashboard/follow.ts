@@ -6,13 +6,12 @@ import { DASHBOARDS, dashboardOf } from "@creel/shared/kinds/dashboard";
 const RETRY_MS = 5_000;
 
 /**
- * Serves the shared dashboard on this manager while it is published, until the returned function is called. `onPort` gets the
- * loopback port for the proxy, or undefined.
+ * Serves the shared dashboard on this manager while it is published, until the returned function is called.
  */
 export function followDashboard(
   context: ApiContext,
   manager: Manager,
-  onPort: (port: number | undefined) => void,
+  proxy: { setDashboardPort(port: number | undefined): void; setDashboardStandby(isStandby: boolean): void },
 ): () => void {
   let served: { port: number; close(): void } | undefined;
   let pending = Promise.resolve();
@@ -22,7 +21,7 @@ export function followDashboard(
 
   function close(): void {
     if (!served) return;
-    onPort(undefined);
+    proxy.setDashboardPort(undefined);
     served.close();
     served = undefined;
   }
@@ -30,8 +29,10 @@ export function followDashboard(
   async function reconcile(): Promise<void> {
     if (!isWanted()) return close();
     // loaded only if it is used, which saves memory
-    served ??= await (await import("./serve.ts")).serveDashboard(context, manager);
-    if (isWanted()) onPort(served.port);
+    served ??= await (await import("./serve.ts")).serveDashboard(context, manager, (hasLeader) =>
+      proxy.setDashboardStandby(!hasLeader),
+    );
+    if (isWanted()) proxy.setDashboardPort(served.port);
   }
 
   function update(): void {

@@ -11,13 +11,15 @@ import { write } from "@creel/shared/kind";
 import { DASHBOARD_LOGINS, DASHBOARDS } from "@creel/shared/kinds/dashboard";
 import { USERS } from "@creel/shared/kinds/users";
 import { UserSession } from "../users/session.ts";
+import { LeaderContact } from "./leader-contact.ts";
 
 type Connection = Duplex & { from: string };
 
-/** Listens on a free loopback port. */
+/** Listens on a free loopback port. `onLeader` is told regularly whether this manager has a leader. */
 export async function serveDashboard(
   context: ApiContext,
   manager: Manager,
+  onLeader: (hasLeader: boolean) => void,
 ): Promise<{ port: number; close(): void }> {
   const { clock, cluster, audit, logger } = context;
   const sessions = new Map<string, UserSession<Connection>>();
@@ -43,10 +45,13 @@ export async function serveDashboard(
     return near;
   }
 
+  const contact = new LeaderContact(manager, clock);
+  await contact.confirm();
   const address = new SharedAddress({
     clock,
     connect,
     view: () => manager.view(),
+    isOutOfDate: () => contact.isOutOfDate,
     latestView: () => manager.linearizableView(),
     saveLogin: async (login) =>
       void (await cluster.control(write([DASHBOARD_LOGINS.put(login, login.meta.version)]))),
@@ -73,9 +78,15 @@ export async function serveDashboard(
       changesOf(DASHBOARDS, changes).length;
     if (changes.full || count > 0) address.recheck();
   });
+  const closed = new AbortController();
+  void contact.keep(() => {
+    onLeader(contact.hasLeader);
+    address.recheck();
+  }, closed.signal);
   return {
     port: (server.address() as AddressInfo).port,
     close() {
+      closed.abort();
       unsubscribe();
       server.close().closeAllConnections();
       for (const session of sessions.values()) session.end();

@@ -86,6 +86,7 @@ export class ProxySupervisor implements HttpProxy {
   #adopted: Promise<void> = Promise.resolve();
   #key: string | undefined;
   #dashboardPort: number | undefined;
+  #isDashboardStandby = false;
 
   constructor(roots: Roots, engine: EngineClient, clock: Clock, logger: Logger) {
     this.#paths = pathsOf(roots);
@@ -146,6 +147,13 @@ export class ProxySupervisor implements HttpProxy {
   /** Sets the loopback port on which this creeld serves the dashboard. */
   setDashboardPort(port: number | undefined): void {
     void this.#change(() => (this.#dashboardPort = port));
+  }
+
+  /** On standby, this creeld gets the dashboard's requests to this node only if no other manager can be reached. */
+  setDashboardStandby(isStandby: boolean): void {
+    if (isStandby === this.#isDashboardStandby) return;
+    this.#isDashboardStandby = isStandby;
+    void this.#change(() => {});
   }
 
   async drain(taskId: string, ms: number): Promise<void> {
@@ -290,6 +298,11 @@ export class ProxySupervisor implements HttpProxy {
     const own = { id, address: "127.0.0.1", hasHostNetwork: true, pid: process.pid };
     if (port === undefined) this.#delete(`task/${id}`);
     else this.#set(`task/${id}`, { $case: "task", value: { ...own, port, exposed: [port] } });
+    const backends = this.#entries.get(`backends/${DASHBOARD_ID}`);
+    if (backends?.$case !== "backends") return;
+    const standby = this.#isDashboardStandby || undefined;
+    const tasks = backends.value.tasks.map((task) => (task.id === id ? { ...task, standby } : task));
+    this.#set(`backends/${DASHBOARD_ID}`, { $case: "backends", value: { ...backends.value, tasks } });
   }
 
   #isServing(taskId: string): boolean {

@@ -1,7 +1,7 @@
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type ApiError, apply, plan } from "../api.ts";
-import { lost } from "../cluster.ts";
+import { isLive } from "../cluster.ts";
 import { Note } from "./basics.tsx";
 import { Plan } from "./plan.tsx";
 
@@ -35,7 +35,7 @@ export function ActionButton(props: ActionProps) {
       <button
         type="button"
         aria-label={`${title} ${props.name}`}
-        disabled={lost !== undefined}
+        disabled={!isLive()}
         onClick={() => setOpen(true)}
       >
         {title}
@@ -69,7 +69,11 @@ function ActionDialog({ action: first, name, close }: ActionProps & { close(): v
     };
   }, [wanted]);
   const isReady =
-    planned.of === wanted && planned.Version !== undefined && !outcome.isBusy && !outcome.warnings;
+    isLive() &&
+    planned.of === wanted &&
+    planned.Version !== undefined &&
+    !outcome.isBusy &&
+    !outcome.warnings;
 
   async function submit(event: Event): Promise<void> {
     event.preventDefault();

@@ -1,9 +1,8 @@
-import { LOG_TAIL, type LogBatch, type LogLine } from "@creel/shared/api/dashboard";
+import { LOG_TAIL, type LogLine, type LogUpdate } from "@creel/shared/api/dashboard";
 import { Component } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { parameter, setParameter } from "../address.ts";
-import { lines } from "../api.ts";
-import { lost } from "../cluster.ts";
+import { followLog } from "../cluster.ts";
 import { plural, timeOfDay } from "../format.ts";
 import { Card, Search } from "./basics.tsx";
 
@@ -19,41 +18,39 @@ type Entry = LogLine & { key: number };
  * they cover all lines.
  */
 export function Log({ kind, id, service }: { kind: "service" | "task"; id: string; service: string }) {
-  const search = parameter("q");
+  const [search, isPattern] = [parameter("q"), parameter("regex") !== ""];
   const [since, until] = [parameter("since"), parameter("until")];
   const [entries, setEntries] = useState<Entry[]>();
   // freezes the displayed lines while the user reads
   const [held, setHeld] = useState<Entry[]>();
   const box = useRef<HTMLDivElement>(null);
-  const isLost = lost !== undefined;
   useEffect(() => {
-    if (isLost) return;
-    const over = new AbortController();
     let [kept, key]: [Entry[], number] = [[], 0];
-    const add = (more: LogLine[]) => {
-      kept = kept.concat(more.map((line) => ({ ...line, key: key++ }))).slice(-MAX_LINES);
-      if (!over.signal.aborted) setEntries(kept);
+    const remark = (Text: string): LogLine[] => [{ Time: "", Source: "", Text, Stderr: false }];
+    const onUpdate = ({ IsFirst, Skipped, Lines, End }: LogUpdate) => {
+      if (End && End === kept.at(-1)?.Text) return;
+      const skipped = Skipped > 0 ? remark(`${plural(Skipped, "line")} skipped: too much output`) : [];
+      const more = (End ? remark(End) : [...skipped, ...Lines]).map((line) => ({ ...line, key: key++ }));
+      kept = (IsFirst ? more : kept.concat(more)).slice(-MAX_LINES);
+      setEntries(kept);
     };
-    const remark = (Text: string): LogLine => ({ Time: "", Source: "", Text, Stderr: false });
-    const follow = async () => {
-      setHeld(undefined);
-      for await (const { Skipped, Lines } of lines<LogBatch>(
-        "/api/logs",
-        { id, service, search, since, until },
-        over.signal,
-      ))
-        add(Skipped > 0 ? [remark(`${plural(Skipped, "line")} skipped: too much output`), ...Lines] : Lines);
-      add([remark(until ? "No later lines in this period" : "The log has ended")]);
-    };
+    let stop = () => {};
     const timer = setTimeout(
-      () => follow().catch((error: Error) => add([remark(error.message)])),
+      () => {
+        setHeld(undefined);
+        stop = followLog({ id, service, search, isPattern, since, until }, onUpdate);
+      },
       search ? TYPING_MS : 0,
     );
     return () => {
       clearTimeout(timer);
-      over.abort();
+      stop();
     };
-  }, [id, search, since, until, isLost]);
+  }, [id, search, isPattern, since, until]);
+  // on a phone, the page's heading pushes the newest lines out of view
+  useEffect(() => {
+    if (entries && kind === "service") box.current?.scrollIntoView({ block: "nearest" });
+  }, [entries === undefined]);
   useLayoutEffect(() => {
     if (!held && box.current) box.current.scrollTop = box.current.scrollHeight;
   }, [entries, held]);
@@ -66,6 +63,14 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
   const tools = (
     <div class="tools">
       <Search label="Search the log" />
+      <label class="option">
+        <input
+          type="checkbox"
+          checked={isPattern}
+          onChange={() => setParameter("regex", isPattern ? "" : "1")}
+        />
+        Regex
+      </label>
       <Time name="since" label="From" />
       <Time name="until" label="To" />
       <button type="button" onClick={() => setHeld(held ? undefined : (entries ?? []))}>

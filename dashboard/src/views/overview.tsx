@@ -1,6 +1,6 @@
 import type { Tally } from "@creel/shared/api/status";
 import { href } from "../address.ts";
-import { cluster } from "../cluster.ts";
+import { cluster, isLive } from "../cluster.ts";
 import { count, plural, sentence } from "../format.ts";
 import { Card, Meter, Page } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -13,19 +13,19 @@ import { ServiceTable } from "./services.tsx";
 const ROWS = 8;
 
 export function OverviewView() {
-  const { Healthy, Leader, Nodes, Managers, Services, Tasks, Problems: all, Risks } = cluster.status!;
+  const { Healthy, Nodes, Managers, Services, Tasks, Problems: all, Risks } = cluster.status!;
   const found = problems();
   const pending = all.filter(({ Severity }) => Severity === "pending").map(({ Summary }) => Summary);
   return (
     <Page
       title="Overview"
       subtitle={
-        Healthy
+        found.length === 0
           ? undefined
           : `${plural(found.length, "problem")} need${found.length === 1 ? "s" : ""} attention`
       }
     >
-      {Healthy && (
+      {Healthy && isLive() && (
         <div class="problem good">
           <Icon name="well" />
           <div>
@@ -54,7 +54,7 @@ export function OverviewView() {
         <Tile title="Services" to="services" tally={Services} word="healthy" />
         <Tile title="Tasks" to="tasks" tally={Tasks} word="running" />
         <Tile title="Nodes" to="nodes" tally={Nodes} word="ready" />
-        <Tile title="Managers" to="nodes" tally={Managers} word={Leader ? "reachable" : "no leader"} />
+        <Tile title="Managers" to="nodes" tally={Managers} word="reachable" />
       </div>
       <Plots title="All tasks" of={{}} />
       <div class="columns">
@@ -77,7 +77,7 @@ export function OverviewView() {
 function Tile({
   title,
   to,
-  tally: { Well, Total },
+  tally: { Well, Total, Unknown = 0 },
   word,
 }: {
   title: string;
@@ -89,10 +89,11 @@ function Tile({
     <a class="card tile" href={href(to)}>
       <span class="muted">{title}</span>
       <span>
-        <strong>{count(Well)}</strong>
+        <strong>{Unknown > 0 && Unknown === Total ? "?" : count(Well)}</strong>
         <span class="muted">
           {" "}
-          / {count(Total)} {word}
+          / {count(Total)}{" "}
+          {Unknown === 0 ? word : Unknown === Total ? "unknown" : `${word}, ${count(Unknown)} unknown`}
         </span>
       </span>
       <Meter share={Well / Total} tone={Well >= Total ? "good" : "warn"} />

@@ -181,15 +181,53 @@ describe("creel dashboard", () => {
     await line("1").waitFor();
     await line("this morning").waitFor({ state: "detached" });
     await page.getByLabel("To", { exact: true }).fill("");
-    await page.getByLabel("Search the log").fill("/^7$|morning/");
+    await page.getByLabel("Search the log").fill("^7$|morning");
+    await page.getByLabel("Regex").check();
     await line("this morning").waitFor();
     await line("7").waitFor();
     await line("17").waitFor({ state: "detached" });
     await page.getByLabel("From").fill("2100-01-01T00:00");
     await shows("No matching lines yet");
-    await page.getByLabel("Search the log").fill("/(/");
-    await shows(/invalid pattern '\(': unclosed group/);
+    await page.getByLabel("Search the log").fill("(");
+    await shows(/invalid pattern '.*\(': unclosed group/);
     await cli().ok("service", "rm", "again");
+  });
+
+  it("opens a quiet log with its newest lines in view on a phone, and searches for text with slashes", async () => {
+    const script = "seq 1 250; echo api; echo GET /api/users; sleep 1000";
+    await create("quiet", "--replicas=4", "busybox", "sh", "-c", script);
+    await until(
+      "its lines",
+      async () => (await cli().ok("service", "logs", "quiet")).split("GET").length === 5,
+    );
+    const phone = await open(admin);
+    await phone.setViewportSize({ width: 360, height: 640 });
+    await phone.goto(`${admin.origin}/#/services/quiet/logs`);
+    const lines = phone.locator(".log p");
+    await until("the tail", async () => (await lines.count()) === 200);
+    assert.doesNotMatch(String(await phone.getByRole("log").textContent()), /skipped/);
+    await until("the newest line is in view", async () => {
+      const { y, height } = (await lines.last().boundingBox())!;
+      return y >= 0 && y + height <= 640;
+    });
+    await phone.getByLabel("Search the log").fill("/api/");
+    await until("only the paths", async () => (await lines.count()) === 4);
+    assert.deepEqual(await phone.locator(".log mark").allTextContents(), Array(4).fill("/api/"));
+    await phone.close();
+    await cli().ok("service", "rm", "quiet");
+  });
+
+  it("needs one of the browser's six connections for each window", async () => {
+    const windows = await now.browser.newContext();
+    for (let i = 0; i < 4; i++) {
+      const each = await windows.newPage();
+      each.setDefaultTimeout(90_000);
+      await each.goto(i === 0 ? admin.address : admin.origin);
+      await shows("All tasks", each);
+      await each.goto(`${admin.origin}/#/services/shop_web/logs`);
+      await shows("needle", each);
+    }
+    await windows.close();
   });
 
   it("says how many lines of a flood it leaves out [long]", async () => {
@@ -280,7 +318,7 @@ describe("creel dashboard", () => {
     const theirs = await open(own);
     await shows("All tasks", theirs);
     await own.stop();
-    await shows(/Connection lost\..*showing the cluster as of/, theirs);
+    await shows(/Connection lost\..*Showing the cluster as of/, theirs);
     await theirs.close();
   });
 

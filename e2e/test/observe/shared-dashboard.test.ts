@@ -240,7 +240,11 @@ describe("the dashboard's shared address", function () {
       [await restart("vic", "other"), await restart("dev", "other"), await restart("ada", "other")],
       [403, 403, 200],
     );
-    assert.equal((await sendAs("dev", "/api/logs?id=other")).status, 403);
+    await devices.dev.page.goto(`${ORIGIN}/#/services/other/logs`);
+    await devices.dev.page
+      .getByRole("log")
+      .getByText(/a deployer may not/)
+      .waitFor();
     assert.equal((await sendAs("dev", "/api/plan", { Kind: "drain", ID: "node2" })).status, 403);
     assert.equal((await sendAs("ada", "/api/plan", { Kind: "drain", ID: "node2" })).status, 200);
     assert.match((await deployer.creel.fails("dashboard", "invite", "ada")).stderr, /a deployer may not/);

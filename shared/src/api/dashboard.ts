@@ -1,5 +1,7 @@
 // Messages between the dashboard page and `creel dashboard`, other than REST API responses.
+import type { OverviewChanges } from "./overview.ts";
 import type { PlanResponse } from "./plan.ts";
+import type { Unconfirmed } from "./status.ts";
 
 /** The REST routes that the page may read, under /api. The shared address serves them too, so they must show no secret. */
 export const READ_CALLS = [
@@ -35,6 +37,35 @@ export interface LogBatch {
   Skipped: number;
   Lines: LogLine[];
 }
+
+/** The log that a page follows. */
+export interface FollowedLog {
+  /** A service or task id. */
+  id: string;
+  /** The name of the service. */
+  service: string;
+  /** Only lines that contain this text (case-insensitive). */
+  search: string;
+  /** Whether `search` is a regular expression. */
+  isPattern?: boolean;
+  /** Only lines between these times. */
+  since?: string;
+  until?: string;
+}
+
+/** New lines of the followed log. */
+export interface LogUpdate extends LogBatch {
+  /** The lines begin with the log's tail, and replace all earlier ones. */
+  IsFirst?: boolean;
+  /** Why the log has stopped. */
+  End?: string;
+}
+
+/**
+ * One line of a tab's only stream, `GET /api/watch`. The cluster's changes are its heartbeat. A manager that cannot know of
+ * revocations sends `Withheld` in their place.
+ */
+export type StreamLine = OverviewChanges | { Withheld: Unconfirmed } | { Log: LogUpdate };
 
 /** A change that the dashboard offers. */
 export interface Action {

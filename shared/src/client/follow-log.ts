@@ -1,7 +1,7 @@
 import { Writable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
 import { setTimeout as delay } from "node:timers/promises";
-import { LOG_TAIL, type LogBatch } from "../api/dashboard.ts";
+import { type FollowedLog, LOG_TAIL, type LogBatch } from "../api/dashboard.ts";
 import type { RestClient } from "./calls.ts";
 import { demultiplex } from "./frames.ts";
 import { parseDetails, searchLogs, splitTaskName } from "./logs.ts";
@@ -13,18 +13,6 @@ const MAX_LINES = 500;
 const MAX_LENGTH = 4_000;
 const LINE = /^(\S+) (\S*) ?(.*)$/s;
 
-export interface LogQuery {
-  /** A service or task id. */
-  id: string;
-  /** The name of the service. */
-  service: string;
-  /** Only lines that contain this text (case-insensitive), or that match a `/pattern/`. */
-  search: string;
-  /** Only lines between these times. */
-  since?: string;
-  until?: string;
-}
-
 interface RawLine {
   time: string;
   details: string;
@@ -35,12 +23,12 @@ interface RawLine {
 /** Follows a log in rate-limited batches, until it ends or `signal` aborts. The first batch may be empty. */
 export async function* followLog(
   client: RestClient,
-  query: LogQuery,
+  query: FollowedLog,
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch> {
   const { id, since, until } = query;
   const flags = { stdout: true, stderr: true, follow: true, timestamps: true, details: true };
-  const wanted = { ...flags, tail: String(LOG_TAIL), since, until, grep: patternOf(query.search) };
+  const wanted = { ...flags, tail: String(LOG_TAIL), since, until, grep: patternOf(query) };
   const stream = await searchLogs(client, { ...wanted, service: [id] }, signal);
   let [lines, skipped]: [RawLine[], number] = [[], 0];
   const trim = () => {
@@ -80,11 +68,9 @@ export async function* followLog(
   if (ended?.error && !signal.aborted) throw ended.error;
 }
 
-function patternOf(search: string): string {
-  if (search === "") return "";
-  const [, pattern, flag] = /^\/(.+)\/(i?)$/s.exec(search) ?? [];
-  if (pattern === undefined) return `(?i)${search.replace(/[\\^$.|?*+()[\]{}]/g, "\\$&")}`;
-  return flag ? `(?i)${pattern}` : pattern;
+/** Never empty: with a pattern, the tail is that of the merged log. Without one, each task would add a tail of its own. */
+function patternOf({ search, isPattern }: FollowedLog): string {
+  return `(?i)${isPattern ? search : search.replace(/[\\^$.|?*+()[\]{}]/g, "\\$&")}`;
 }
 
 function splitLines(onLine: (line: string) => void): Writable {
