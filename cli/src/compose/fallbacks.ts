@@ -1,6 +1,7 @@
 // Records which keys of a service fell back to a default, or to nothing, so that the managers can tell a lost value from an edit.
 import type { Fallback } from "@creel/shared/api/stacks";
 import type { Service } from "./model.ts";
+import { STORED_ENV_KEY } from "./stored-env.ts";
 import { expand, type Lookup } from "./variables.ts";
 import type { Node } from "./yaml/node.ts";
 
@@ -54,7 +55,13 @@ export function takeFallbacks(services: Record<string, Service>): Map<string, Fa
       .filter(([key, names]) => names !== "" && isPresent(key))
       .flatMap(([Key, names]) => [...new Set(names.split(","))].map((Unset) => ({ Key, Unset })));
     const bare = Object.keys(environment).filter((key) => environment[key] === null);
-    all.set(name, [...interpolated, ...bare.map((Unset) => ({ Key: `environment.${Unset}`, Unset }))]);
+    // The stored variables take the place of an env file, and may lack some of its variables.
+    const stored = service[STORED_ENV_KEY] ? [{ Key: "env_file", Unset: "creel env" }] : [];
+    all.set(name, [
+      ...interpolated,
+      ...stored,
+      ...bare.map((Unset) => ({ Key: `environment.${Unset}`, Unset })),
+    ]);
   }
   return all;
 }

@@ -109,6 +109,19 @@ volumes: {${name}: {}}`,
     assert.equal(await shop.sh("web", "echo $SECRET_KEY:$TOKEN:$LEVEL"), "marker::debug");
   });
 
+  it("is refused if the stored variables replace an env file, and lack one of its variables", async () => {
+    const compose = (source: string): string => `services: {web: {${IDLE}, ${source}}}`;
+    const mail = project("mail", compose("env_file: .env")).write({ ".env": "TOKEN=marker" });
+    await mail.ok(...UP);
+    mail.write({ "compose.yaml": compose("x-creel-stored-env: true") });
+    assert.match(await mail.fails(...UP), /TOKEN is not in creel env.*--accept-loss value:TOKEN\n/s);
+    await mail.ok("env", "set", "--from-file", ".env");
+    await mail.ok(...UP);
+    await mail.ok("env", "rm", "TOKEN");
+    await mail.ok(...UP);
+    assert.equal(await mail.sh("web", "echo [$TOKEN]"), "[]");
+  });
+
   it("is refused for a database's port, unless the port is declared or the cluster is a lab", async () => {
     const ports = (port: string): Record<string, string> => ({
       "compose.override.yaml": `services: {db: {ports: ["${port}"]}}`,

@@ -109,7 +109,7 @@ const CHANGES: [string, Services, Services, string][] = [
   ],
   ["a bare name that is unset", web({ env: ["KEY=1"] }), web({ env: ["KEY"], unset: KEY }), "value:KEY"],
   ["a command", web({ args: ["-p", "1"] }), web({ args: ["-p", ""], unset: { command: "P" } }), "value:P"],
-  ["a missing env file", web({ env: ["KEY=1"] }), web({ unset: { env_file: ".env" } }), "value:.env"],
+  ["a missing env file", web({ env: ["KEY=1"] }), web({ unset: { env_file: ".env" } }), "value:KEY"],
   [
     "another variable of the same key",
     web({ env: ["KEY=a:1"], unset: KEY }),

@@ -30,7 +30,7 @@ const DependencySchema = Type.Object({
 const FallbackSchema = Type.Object({
   /** `environment.NAME`, `command`, `entrypoint` or `env_file`. */
   Key: Type.String({ maxLength: 4_096 }),
-  /** The unset variable, or the optional env file that is missing. */
+  /** The unset variable. For `env_file`, the source that may lack any variable: a missing file, or `creel env`. */
   Unset: Type.String({ maxLength: 4_096 }),
 });
 /** A key of the compose file that has a default, or nothing, in place of a variable's value. */

@@ -17,30 +17,34 @@ export function valuesAt({ task: { container } }: ServiceSpec, key: string): str
 
 const isSameFallback = (a: Fallback, b: Fallback): boolean => a.key === b.key && a.unset === b.unset;
 
-/** One loss for each unset variable or missing file, however many services use it. No text contains a value. */
+/** One loss for each unset variable, however many services use it. No text contains a value. */
 export function valueLosses(running: ComparedStack, wanted: ComparedStack): Loss[] {
   const lost = wanted.services.flatMap(({ spec, fallbacks }) => {
     const old = serviceNamed(running, spec.name);
     if (!old) return [];
     return fallbacks
       .filter((fallback) => !old.fallbacks.some((each) => isSameFallback(each, fallback)))
-      .filter(({ key }) => valuesAt(old.spec, key).some((value) => !valuesAt(spec, key).includes(value)))
-      .map((fallback) => ({ ...fallback, service: spec.name }));
+      .flatMap(({ key, unset }) => {
+        const gone = valuesAt(old.spec, key).filter((value) => !valuesAt(spec, key).includes(value));
+        const service = spec.name;
+        if (key !== "env_file")
+          return gone.length > 0 ? { service, key, variable: unset, cause: "is not set" } : [];
+        return gone.map((variable) => ({
+          service,
+          key: ENVIRONMENT + variable,
+          variable,
+          cause: `is not in ${unset}`,
+        }));
+      });
   });
-  return [...Map.groupBy(lost, ({ unset }) => unset)].map(([unset, uses]) => {
-    const [{ service = "", key = "" } = {}] = uses;
+  return [...Map.groupBy(lost, ({ variable }) => variable)].map(([variable, uses]) => {
+    const [{ service = "", cause = "" } = {}] = uses;
     const services = [...new Set(uses.map((each) => shortName(wanted, each.service)))].join(", ");
-    const keys = [...new Set(uses.map((each) => each.key))].join(", ");
-    const details =
-      key === "env_file"
-        ? {
-            text: `the env file ${unset} is missing, so ${services} would lose variables`,
-            advice: "To keep them, restore that file",
-          }
-        : {
-            text: `${unset} is not set, so ${keys} of ${services} would fall back to a default or to nothing`,
-            advice: `To keep the value, set it in your shell or env file, or store it with creel env set ${unset}`,
-          };
-    return newLoss("value", [unset], { service, ...details });
+    const keys = [...new Set(uses.map(({ key }) => key))].join(", ");
+    return newLoss("value", [variable], {
+      service,
+      text: `${variable} ${cause}, so ${keys} of ${services} would fall back to a default or to nothing`,
+      advice: `To keep the value, set it where it came from, or store it with creel env set ${variable}`,
+    });
   });
 }
