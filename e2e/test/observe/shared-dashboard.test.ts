@@ -94,7 +94,7 @@ describe("the dashboard's shared address", function () {
     return { ended: new Promise((resolve) => response.resume().on("error", resolve).on("close", resolve)) };
   }
 
-  /** Version 2 becomes unhealthy once /tmp/broken exists. */
+  /** Version 2 becomes unhealthy once /tmp/broken exists, and stays so. */
   function deploy(version: number): Promise<string> {
     const serve = `echo '${MARKUP}'; echo ${version} >/tmp/index.html; exec busybox httpd -f -p 80 -h /tmp -r ${PASSWORD}`;
     const web = {
@@ -103,11 +103,15 @@ describe("the dashboard's shared address", function () {
       stop_signal: "SIGKILL",
       environment: { DB_PASSWORD: PASSWORD },
       secrets: ["key"],
-      labels: { "creel.http.hosts": SIBLING, "creel.http.port": "80", note: PASSWORD },
+      labels: {
+        "creel.http.hosts": SIBLING,
+        "creel.http.port": "80",
+        "creel.health.restart": "false",
+        note: PASSWORD,
+      },
       healthcheck: { test: ["CMD-SHELL", version === 1 ? "true" : "! [ -e /tmp/broken ]"], interval: "1s" },
       deploy: {
         update_config: { monitor: "1s" },
-        restart_policy: { delay: "1h" },
         placement: { constraints: ["node.hostname==node3"] },
       },
     };
