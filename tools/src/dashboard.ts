@@ -1,7 +1,7 @@
 import { execFileSync, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Browser, chromium } from "playwright-core";
@@ -32,9 +32,8 @@ export function startBrowser(sites?: BrowserSites): Promise<Browser> {
 
 /** Returns the path of the library, which is deleted when this process exits. */
 function compileWithoutNetlink(): string {
-  const dir = mkdtempSync(join(tmpdir(), "creel-browser-"));
-  process.once("exit", () => rmSync(dir, { recursive: true, force: true }));
-  const library = join(dir, "without-netlink.so");
+  const library = join(root, `build/without-netlink-${randomUUID()}.so`);
+  process.once("exit", () => rmSync(library, { force: true }));
   execFileSync("cc", ["-shared", "-fPIC", "-o", library, join(import.meta.dirname, "without-netlink.c")]);
   return library;
 }
