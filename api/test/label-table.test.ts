@@ -27,6 +27,7 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.http.https": ["off", ROUTE],
   "creel.http.protocol": ["h2c", ROUTE],
   "creel.http.http2": ["false", ROUTE],
+  "creel.http.eject": ["false", ROUTE],
   "creel.http.sticky": ["true", ROUTE],
   "creel.http.basic-auth": ["users", ROUTE],
   "creel.http.certificate": ["pem", ROUTE],

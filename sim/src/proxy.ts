@@ -105,7 +105,7 @@ export class SimulatedProxy implements HttpProxy {
   serve(server: NodeServer): void {
     const managers = [NodeRole.NODE_ROLE_MANAGER];
     const proxy: NodeProxyServer = {
-      report: (_, done) => done(null, { hasBalancer: false, problems: [], metrics: "" }),
+      report: (_, done) => done(null, { hasBalancer: false, ejectedTasks: [], problems: [], metrics: "" }),
       log: (_, done) => done(null, { lines: [] }),
     };
     const checks: NodeChecksServer = {

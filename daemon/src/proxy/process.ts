@@ -48,6 +48,8 @@ export interface ProcessStatus {
   routes: RouteMetrics[];
   /** This node's tasks, once for each port that has had requests. A proxy of 0.7.0 omits them. */
   tasks?: ({ id: string } & ResponseMetrics)[];
+  /** The ids of the tasks that get no requests, because they fail. */
+  ejected?: string[];
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
   /** Request counts of the tasks of services on probation. */

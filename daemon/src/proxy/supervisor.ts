@@ -204,6 +204,7 @@ export class ProxySupervisor implements HttpProxy {
       problems: [...problems, ...this.checks.problems],
       metrics: JSON.stringify(status?.routes ?? []),
       hasBalancer: status?.hasBalancer ?? false,
+      ejectedTasks: status?.ejected ?? [],
     };
   }
 

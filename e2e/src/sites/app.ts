@@ -12,6 +12,7 @@ const server = createServer({ maxHeaderSize: 1 << 20 }, async (request, response
   const query = new URLSearchParams(url.split("?")[1]);
   if (query.has("echo")) return void request.pipe(response);
   if (query.get("hangup") === hostname()) return void request.socket.destroy();
+  if (query.getAll("fail").includes(hostname())) response.statusCode = 500;
   let bytes = 0;
   try {
     for await (const chunk of request) bytes += chunk.length;
@@ -30,7 +31,7 @@ new WebSocketServer({ server }).on("connection", (socket) => {
 });
 
 if (process.env.GRPC) {
-  const { Server, ServerCredentials, status } = await import("@grpc/grpc-js");
+  const { Metadata, Server, ServerCredentials, status } = await import("@grpc/grpc-js");
   const same = (bytes: Buffer) => bytes;
   const grpc = new Server();
   type Call = import("@grpc/grpc-js").ServerDuplexStream<Buffer, Buffer>;
@@ -39,5 +40,13 @@ if (process.env.GRPC) {
     call.on("end", () => call.emit("error", { code: status.NOT_FOUND, details: "from the trailers" }));
   };
   grpc.register("/test.Echo/Echo", echo, same, same, "bidi");
+  // ends with the status in GRPC_STATUS or else in the request: "13" in the headers, and "13 late" in trailers after them
+  const end: import("@grpc/grpc-js").handleUnaryCall<Buffer, Buffer> = (call, respond) => {
+    const [code, late] = String(call.request).split(" ");
+    if (late) call.sendMetadata(new Metadata());
+    const ending = Number(process.env.GRPC_STATUS ?? code);
+    respond(ending === status.OK ? null : { code: ending }, Buffer.from(hostname()));
+  };
+  grpc.register("/test.Echo/End", end, same, same, "unary");
   grpc.bindAsync("0.0.0.0:9000", ServerCredentials.createInsecure(), () => {});
 }

@@ -4,13 +4,14 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { Client, credentials, status } from "@grpc/grpc-js";
+import { status } from "@grpc/grpc-js";
 import { buildImage } from "../../../tools/src/image.ts";
 import { unpacked } from "../../../tools/src/servers.ts";
 import { creel, docker, program } from "../../src/clients/cli.ts";
 import { busyboxFiles, loadEverywhere, loadTestImages, withLibraries } from "../../src/images/images.ts";
 import { removeAll, removeServices } from "../../src/lab/cleanup.ts";
 import { useLab } from "../../src/lab/fixture.ts";
+import { GrpcVisitor } from "../../src/sites/grpc.ts";
 import {
   ask,
   createSite,
@@ -23,6 +24,8 @@ import {
 } from "../../src/sites/sites.ts";
 import { eventually, until } from "../../src/wait.ts";
 import { oddRequests } from "./odd-requests.ts";
+
+type Proxy = { Routes: { Route: string; Responses: number[] }[] };
 
 const ON_NODE2 = ["--constraint", "node.hostname==node2"];
 
@@ -158,11 +161,11 @@ describe("routes", () => {
         plan,
         /Route shop.internal\/api of api is removed\nRoute shop.internal\/v2 of api is created/,
       );
-      const line = /^\S+Z node1 [\d.]+ GET shop.internal\/logged 200 [\d.]+ms$/m;
+      const line =
+        /^\S+Z node1 [\d.]+ GET shop.internal\/logged 200 [\d.]+ms \(shop\.1, task \w+, version \d+\)$/m;
       await until("the request is logged", async () =>
         line.test(await own().ok("route", "logs", "shop.internal")),
       );
-      type Proxy = { Routes: { Route: string; Responses: number[] }[] };
       const count = async () => {
         const proxies = await fixture.lab.rest("node1").get<Proxy[]>("/creel/routes/proxies");
         return proxies.map(
@@ -229,21 +232,40 @@ describe("routes", () => {
       assert.equal(String(await once(download, "data")), "two");
       upload.destroy();
       download.on("error", () => {});
-      const options = {
-        "grpc.ssl_target_name_override": "rpc.internal",
-        "grpc.default_authority": "rpc.internal",
-        "grpc.enable_http_proxy": 0,
-      };
-      const client = new Client(`${first()}:443`, credentials.createSsl(Buffer.from(ca)), options);
-      const same = (bytes: Buffer) => bytes;
-      const call = client.makeBidiStreamRequest("/test.Echo/Echo", same, same);
+      using visitor = new GrpcVisitor(first(), "rpc.internal", ca);
+      const call = visitor.echo();
       for (const message of ["one", "x".repeat(3_000_000)]) {
         call.write(Buffer.from(message));
         assert.equal(String(await once(call, "data")), message);
       }
       const [error] = await once(call.end(), "error");
       assert.deepEqual([error.code, error.details], [status.NOT_FOUND, "from the trailers"]);
-      client.close();
+    });
+
+    it("log a gRPC call with its task, and count only a server's faults as errors", async () => {
+      using visitor = new GrpcVisitor(first(), "rpc.internal", ca);
+      for (const place of ["headers", "trailers"] as const)
+        for (const code of [status.OK, status.NOT_FOUND, status.INTERNAL])
+          assert.equal(await visitor.call(code, place), code);
+      const cancelled = visitor.echo().on("error", () => {});
+      cancelled.write(Buffer.from("one"));
+      await once(cancelled, "data");
+      cancelled.cancel();
+      await eventually("the calls are logged", async () => {
+        const log = await own().ok("route", "logs", "rpc.internal");
+        const ends = log.matchAll(/ 200 [\d.]+ms \(grpc-status (.+), shop\.1, task \w+, version \d+\)$/gm);
+        const last = [...ends].map(([, text]) => text).slice(-7);
+        assert.deepEqual(last.sort(), ["0", "0", "1", "13: error", "13: error", "5", "5"]);
+      });
+      const proxies = await fixture.lab.rest("node1").get<Proxy[]>("/creel/routes/proxies");
+      const counted = proxies
+        .flatMap(({ Routes }) => Routes)
+        .filter(({ Route }) => Route === "rpc.internal/");
+      assert.deepEqual(
+        counted.map(({ Responses }) => Responses[4]),
+        [2],
+      );
+      assert.match(await own().ok("why", "service", "shop"), /shop\.1: \d+ requests, 2 errors, mean latency/);
     });
 
     it("tell tasks the client's address, which only trusted proxies can change", async () => {

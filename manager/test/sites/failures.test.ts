@@ -28,6 +28,7 @@ class Site extends Cluster {
   abandoned = 0;
   counters = { Latencies: [0], Assets: 0, Waiting: 0 };
   unreachable: string[] = [];
+  ejected: string[] = [];
   watch = new FailureWatch();
 
   constructor() {
@@ -88,6 +89,7 @@ class Site extends Cluster {
           ? [{ Route: ROUTE, Responses: this.answers, Abandoned: this.abandoned, ...this.counters }]
           : [],
       ),
+      ejectedTasks: nodeId === "w" ? this.ejected : [],
       problems: this.unreachable.map((taskId) => ({ taskId, text: "nothing listens on port 80" })),
     });
     const open = (_: unknown, __: string, { nodeId }: { nodeId: string }) => ({
@@ -182,7 +184,7 @@ describe("a site that fails", () => {
     assert.deepEqual(site.problems(), [ERRORS]);
     assert.equal(site.status().Services.Well, 0);
     const [[, count, advice]] = site.alerts() as [string[]];
-    assert.equal(count, "56 of 70 requests got a status of 500 or more or no response");
+    assert.equal(count, "56 of 70 requests got a server error or no response");
     assert.match(advice!, WAY_BACK);
     assert.ok(
       site.why().some((text) => WAY_BACK.test(text)),
@@ -330,4 +332,22 @@ describe("a site whose volume is restored", () => {
       await site.visit(100, 0, 10);
       assert.match(site.alerts()[0]!.at(-1)!, cause);
     });
+});
+
+describe("an ejected replica", () => {
+  it("is named in the status for as long as a proxy reports it", async () => {
+    const site = new Site();
+    const summaries = () => site.health().problems.map(({ Kind, Summary }) => `${Kind}: ${Summary}`);
+    const tasks = site.view.recordsOfService(site.web.id).filter(({ slot }) => slot === 2);
+    site.ejected = [...tasks.map(({ id }) => id), "a-task-that-is-gone"];
+    await site.visit(20, 100, 1);
+    assert.match(
+      summaries().join(),
+      /^replica-ejected: shop_web\.2 on \S+ fails requests, and is out of rotation$/,
+    );
+    assert.equal(site.health().services[0]?.state, "degraded");
+    site.ejected = [];
+    await site.visit(10, 100, 0);
+    assert.deepEqual(summaries(), []);
+  });
 });

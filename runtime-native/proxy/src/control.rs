@@ -6,7 +6,7 @@ use crate::state::proxy::Proxy;
 use crate::system::sockets::HANDOVER;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::sync::Once;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long the sockets stay open after SIGTERM, for creeld to start a successor.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(20);
@@ -143,7 +143,13 @@ fn status(proxy: &Proxy) -> Value {
         .filter_map(|(id, route)| route.state.metrics.report(id));
     let failures = table.upstreams.values().filter_map(|upstream| upstream.failure());
     let visits = table.upstreams.values().filter_map(|upstream| upstream.visits());
+    let tasks = table.upstreams.values().filter_map(|upstream| upstream.metrics());
+    let now = Instant::now();
+    let targets = table.routes.values().flat_map(|route| &route.targets);
+    let ejected = targets.filter(|it| !it.standby && it.health.is_reported(now));
     json!({
+        "tasks": tasks.collect::<Vec<_>>(),
+        "ejected": ejected.filter_map(|it| it.task.to_str().ok()).collect::<BTreeSet<_>>(),
         "retired": *proxy.retired.borrow(),
         "countsActivity": true,
         "hasBalancer": proxy.readiness.has_balancer(),

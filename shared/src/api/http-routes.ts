@@ -121,6 +121,10 @@ export interface AccessLogEntry {
   /** Without the query. */
   Path: string;
   Status: number;
+  /** The `grpc-status` of a gRPC call. 1 if its client cancelled it, and 14 if its stream broke. */
+  GrpcStatus?: number;
+  /** The request counts as an error. */
+  Failed?: boolean;
   /** Time until the response headers. */
   Milliseconds: number;
   Route: string;
@@ -139,8 +143,12 @@ export interface AccessLogEntry {
     | "wake-timeout"
     | "wake-dependency"
     | "wake-queue-full";
-  /** The id of the task that the cause is about. */
+  /** The id of the task that has served the request, or that the cause is about. */
   Task?: string;
+  /** That task's name, such as `web.2`, as long as the managers know it. */
+  Replica?: string;
+  /** The version of the service's spec that the task runs. A later version has a higher number. */
+  Version?: number;
 }
 
 /** The cluster's settings for all routes. */

@@ -45,6 +45,7 @@ export type ProblemKind =
   | "route-failed"
   | "dns-failed"
   | "site-failing"
+  | "replica-ejected"
   | "sites-hidden"
   | "certificate-failed";
 

@@ -67,6 +67,12 @@ export const ROUTE_LABELS = {
       "`false`: disable HTTP/2 for HTTPS clients, on all paths of the host. Clients without HTTP/1.1, such as gRPC's, keep it.",
     default: "`true`",
   },
+  "creel.http.eject": {
+    value: flag,
+    meaning:
+      "`false`: a replica that fails requests is never [ejected](proxy.md#ejection-of-failing-replicas).",
+    default: "`true`",
+  },
   "creel.http.sticky": {
     value: flag,
     meaning: "`true`: sticky sessions. A cookie sends each client to the same replica.",

@@ -28,6 +28,8 @@ export interface RouteOptions {
   tls: boolean;
   /** False: TLS clients of the host get HTTP/1.1 if they support it. Absent without the label. */
   http2?: boolean;
+  /** False: failing tasks stay in rotation. Absent without the label. */
+  eject?: boolean;
   sticky: boolean;
   /** The name of a secret with users and passwords; empty: none. */
   basicAuth: string;
@@ -109,6 +111,7 @@ export function secretsOfRoute({ basicAuth, certificate }: RouteOptions): string
 function optionsOf(route: RouteLabels): RouteOptions {
   const protocol = route.get("creel.http.protocol");
   const http2 = route.get("creel.http.http2");
+  const eject = route.get("creel.http.eject");
   return {
     port: route.get("creel.http.port") ?? 0,
     stripPath: route.get("creel.http.strip-path") ?? false,
@@ -117,6 +120,7 @@ function optionsOf(route: RouteLabels): RouteOptions {
     h2c: protocol === "h2c",
     tls: protocol === "https",
     ...(http2 !== undefined && { http2 }),
+    ...(eject !== undefined && { eject }),
     sticky: route.get("creel.http.sticky") ?? false,
     basicAuth: route.get("creel.http.basic-auth") ?? "",
     certificate: route.get("creel.http.certificate") ?? [],

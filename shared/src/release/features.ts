@@ -35,6 +35,16 @@ export const REPLICA_RESTARTS: Feature = { what: "restarting one replica", level
 /** The request `forget_lost_volume`. */
 export const LOST_VOLUME_REMOVAL: Feature = { what: "removing the volume of a removed node", level: 7 };
 
+/** Records of the tasks that proxies have ejected. An older leader would never remove them. */
+export const EJECTION_RECORDS: Feature = { what: "reporting ejected replicas", level: 7 };
+
+/** A route's label `eject`, which older managers do not know. */
+const EJECT_LABEL: Feature = {
+  what: "the label creel.http.eject",
+  level: 7,
+  service: ({ labels, task }) => policyOf({ labels, task }).routes.some(({ eject }) => eject !== undefined),
+};
+
 /** `ServiceSpec.exposed` */
 export const EXPOSED_PORTS: Feature = { what: "waiting for exposed ports", level: 7 };
 
@@ -58,7 +68,7 @@ export const ISOLATED_REHEARSALS: Feature = { what: "blocking a rehearsal's outg
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.
  */
-const SERVICE_FEATURES: readonly Feature[] = [NODE_LABEL_TEMPLATES, SPARED_TASKS];
+const SERVICE_FEATURES: readonly Feature[] = [NODE_LABEL_TEMPLATES, SPARED_TASKS, EJECT_LABEL];
 
 /** The part of the store that has the cluster's version. */
 export interface VersionedCluster {

@@ -85,10 +85,17 @@ function entryText({
   Milliseconds,
   Cause,
   Task,
+  Replica,
+  Version,
+  GrpcStatus,
+  Failed,
 }: AccessLogEntry): string {
   const text = `${Time} ${Node} ${Client} ${Method} ${Host}${Path} ${Status} ${Milliseconds.toFixed(1)}ms`;
-  const cause = Cause ? ` (${Cause}${Task ? `, task ${Task}` : ""})` : "";
-  return (text + cause).replace(/\p{C}/gu, "?");
+  const grpc = GrpcStatus !== undefined && `grpc-status ${GrpcStatus}${Failed ? ": error" : ""}`;
+  const details = [Cause, grpc, Replica, Task && `task ${Task}`, Version && `version ${Version}`].filter(
+    Boolean,
+  );
+  return (details.length > 0 ? `${text} (${details.join(", ")})` : text).replace(/\p{C}/gu, "?");
 }
 
 export function ca(command: Command, bind: Bind): void {

@@ -20,6 +20,7 @@ import {
 } from "../../state/store/mod.ts";
 import { type Claim, maintenanceOf, servedClaims } from "./claims.ts";
 import { isDashboard } from "./dashboard-route.ts";
+import { ejectionWrites } from "./ejections.ts";
 import { ErrorStreak } from "./error-streak.ts";
 import { type Interval, Traffic } from "./traffic.ts";
 
@@ -36,7 +37,7 @@ interface RouteState {
 
 type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
 
-/** Polls the proxies' route metrics and stores which routes are failing. Idle while there are no routes. */
+/** Polls the proxies' route metrics and stores which routes and replicas are failing. Idle while there are no routes. */
 export class FailureWatch implements Controller {
   #samples: Sample<RouteReport>[] = [];
   #watched = new Map<string, RouteState>();
@@ -52,7 +53,9 @@ export class FailureWatch implements Controller {
     const hasRoutes = watchedClaims(context.view()).length > 0;
     const nodes = hasRoutes ? context.view().nodes() : [];
     this.#samples = await sampleProxies(context, routeCounter(TIMEOUT_MS), nodes, this.#samples);
-    const writes = this.#evaluate(context.view(), clock.now());
+    const [view, now] = [context.view(), clock.now()];
+    const ejected = this.#samples.flatMap(({ value }) => value?.ejectedTasks ?? []);
+    const writes = [...this.#evaluate(view, now), ...ejectionWrites(view, ejected, now)];
     if (writes.length > 0) await context.propose([write(writes)]);
     return this.#watched.size > 0 ? clock.now() + INTERVAL_MS : undefined;
   }
@@ -149,6 +152,6 @@ function failureOf(
   const { errors } = watched;
   if (!errors.isFailing) return undefined;
   const total = errors.total();
-  const detail = `${total.errors} of ${total.requests} requests got a status of 500 or more or no response`;
+  const detail = `${total.errors} of ${total.requests} requests got a server error or no response`;
   return { since: errors.since ?? now, fault: SiteFailureKind.SITE_FAILURE_ERRORS, detail };
 }

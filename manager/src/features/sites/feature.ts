@@ -7,6 +7,7 @@ import { routeChanges } from "./claims.ts";
 import { closedPortRisks, closedPortsWatch, firewallProblems } from "./closed-ports.ts";
 import { clusterCertificates } from "./cluster-certificates.ts";
 import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
+import { ejectionProblems } from "./ejections.ts";
 import { siteProblems } from "./failing.ts";
 import { FailureWatch } from "./failure-watch.ts";
 import { setMaintenance } from "./maintenance.ts";
@@ -35,6 +36,7 @@ export const sites = {
     acme: new AcmeController(web, orderByDns),
   }),
   problems: ({ view, now }, services) => [
+    ...ejectionProblems(view, services),
     ...siteProblems(view, services, now),
     ...routeProblems(view, now),
     ...firewallProblems(view),

@@ -3,10 +3,11 @@ import type { AccessLogEntry, HttpRoute, NodeExposure, ProxyStatus } from "@cree
 import { timeText } from "@creel/shared/cron";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
+import { taskName } from "../../diagnostics/causes/format.ts";
 import { accessLog, routeCounter } from "../../diagnostics/proxies/counters.ts";
 import { type Counter, type Sample, sampleProxies } from "../../diagnostics/proxies/sampler.ts";
 import type { HostExplainers, ManagerContext } from "../../feature.ts";
-import { isDown } from "../../state/store/mod.ts";
+import { isDown, type StoreView } from "../../state/store/mod.ts";
 import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
 import { isOrderedByHttp } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
@@ -93,8 +94,9 @@ export class RouteQueries {
   /** The latest requests across all nodes, oldest first, and the names of the nodes that did not respond. */
   async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
     const responses = await this.#queryProxies(accessLog({ host, lines }));
+    const view = this.#dependencies.replica.view();
     const entries = responses.flatMap(
-      ({ name, value }) => value?.flatMap((line) => toEntry(line, name) ?? []) ?? [],
+      ({ name, value }) => value?.flatMap((line) => toEntry(view, line, name) ?? []) ?? [],
     );
     return {
       Entries: entries.sort((a, b) => compareIds(a.Time, b.Time)).slice(-lines),
@@ -128,9 +130,24 @@ export class RouteQueries {
 }
 
 /** Parses an access log line. */
-function toEntry(line: string, node: string): AccessLogEntry | undefined {
+function toEntry(view: StoreView, line: string, node: string): AccessLogEntry | undefined {
   try {
-    const { time, client, method, host, path, status, microseconds, route, cause, task } = JSON.parse(line);
+    const {
+      time,
+      client,
+      method,
+      host,
+      path,
+      status,
+      microseconds,
+      route,
+      cause,
+      task,
+      version,
+      grpc,
+      error,
+    } = JSON.parse(line);
+    const record = task && view.record(String(task));
     return {
       Time: timeText(time),
       Node: node,
@@ -139,10 +156,14 @@ function toEntry(line: string, node: string): AccessLogEntry | undefined {
       Host: String(host),
       Path: String(path),
       Status: Number(status),
+      ...(grpc !== undefined && { GrpcStatus: Number(grpc) }),
+      ...(error && { Failed: true }),
       Milliseconds: microseconds / 1000,
       Route: String(route),
       ...(cause && { Cause: String(cause) }),
       ...(task && { Task: String(task) }),
+      ...(record && { Replica: taskName(view, record) }),
+      ...(version && { Version: Number(version) }),
     };
   } catch {
     // skip truncated lines

@@ -22,6 +22,7 @@ import {
   acceptsTraffic,
   type ChangeSet,
   hasChangesOf,
+  isDown,
   isDrained,
   isReady,
   isShuttingDown,
@@ -186,5 +187,15 @@ function peerOf(node: Node, pausedUntil: number): Kind {
   const addr = proxyAddress(nodeAddress(node));
   const key = node.description?.proxyKey ?? "";
   const isLeaving = isDrained(node) || (isReady(node) && isShuttingDown(node));
-  return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained: isLeaving, pausedUntil } };
+  return {
+    $case: "peer",
+    value: {
+      nodeId: node.id,
+      addr,
+      key,
+      isDrained: isLeaving,
+      pausedUntil,
+      ...(isDown(node) && { isDown: true }),
+    },
+  };
 }

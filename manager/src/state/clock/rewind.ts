@@ -14,7 +14,7 @@ import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { ACME_CERTIFICATES, NODE_PAUSES } from "@creel/shared/kinds/routes";
-import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
+import { EJECTED_TASKS, SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { USERS } from "@creel/shared/kinds/users";
 import { mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
@@ -33,6 +33,7 @@ const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
   [CLOSED_PORTS, ["since"], []],
   [SITE_FAILURES, ["since"], []],
   [HEALTH_RECORDS, ["since", "changedAt", "restartedAt"], []],
+  [EJECTED_TASKS, ["since"], []],
   [SLEEPS, ["since"], ["retryAt"]],
   [NODE_PROBLEMS, ["since"], []],
   [NODE_PAUSES, [], ["until"]],

@@ -56,6 +56,7 @@ pub struct Route {
     pub https: Https,
     pub h2c: bool,
     pub http2: Option<bool>,
+    pub eject: Option<bool>,
     pub sticky: bool,
     pub basic_auth: bool,
     pub users: Vec<User>,
@@ -149,6 +150,8 @@ pub struct Peer {
     pub is_drained: bool,
     #[serde(default)]
     pub paused_until: u64,
+    #[serde(default)]
+    pub is_down: bool,
 }
 
 /// A task on this node that may get requests.

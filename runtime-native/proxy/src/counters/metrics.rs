@@ -1,4 +1,4 @@
-//! The counters of a route.
+//! The counters of a route, and of a task's responses.
 
 use hyper::StatusCode;
 use serde_json::{Value, json};
@@ -13,10 +13,43 @@ const BOUNDS: [u64; 12] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10
 const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub struct Metrics {
-    responses: [AtomicU64; 5],
+pub struct Responses {
+    classes: [AtomicU64; 5],
     latencies: [AtomicU64; BOUNDS.len() + 1],
     microseconds: AtomicU64,
+}
+
+impl Responses {
+    /// Every error counts as 5xx, whatever its status.
+    pub fn count(&self, status: StatusCode, is_error: bool, took: Duration) {
+        let class = if is_error {
+            5
+        } else {
+            (status.as_u16() / 100).clamp(1, 4)
+        };
+        let microseconds = took.as_micros() as u64;
+        self.classes[usize::from(class) - 1].fetch_add(1, Relaxed);
+        self.latencies[BOUNDS.partition_point(|bound| bound * 1000 < microseconds)].fetch_add(1, Relaxed);
+        self.microseconds.fetch_add(microseconds, Relaxed);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.classes.iter().all(|count| count.load(Relaxed) == 0)
+    }
+
+    /// A `ResponseMetrics` of the REST API.
+    pub fn report(&self) -> Value {
+        json!({
+            "Responses": self.classes.each_ref().map(|count| count.load(Relaxed)),
+            "Latencies": self.latencies.each_ref().map(|count| count.load(Relaxed)),
+            "LatencySeconds": self.microseconds.load(Relaxed) as f64 / 1e6,
+        })
+    }
+}
+
+#[derive(Default)]
+pub struct Metrics {
+    pub responses: Responses,
     retries: AtomicU64,
     abandoned: AtomicU64,
     assets: AtomicU64,
@@ -48,13 +81,6 @@ impl Drop for Pending<'_> {
 }
 
 impl Metrics {
-    pub fn count(&self, status: StatusCode, took: Duration) {
-        let microseconds = took.as_micros() as u64;
-        self.responses[usize::from(status.as_u16() / 100).clamp(1, 5) - 1].fetch_add(1, Relaxed);
-        self.latencies[BOUNDS.partition_point(|bound| bound * 1000 < microseconds)].fetch_add(1, Relaxed);
-        self.microseconds.fetch_add(microseconds, Relaxed);
-    }
-
     /// An upload does not count as waiting, since its client may be the slow side.
     pub fn begin(&self, arrived: Instant, is_upload: bool) -> Pending<'_> {
         self.waiting.fetch_add(u64::from(!is_upload), Relaxed);
@@ -76,21 +102,17 @@ impl Metrics {
 
     /// A `RouteMetrics` of the REST API; none for a route that has had no request.
     pub fn report(&self, route: &str) -> Option<Value> {
-        let responses = self.responses.each_ref().map(|count| count.load(Relaxed));
         let retries = self.retries.load(Relaxed);
         let abandoned = self.abandoned.load(Relaxed);
         let waiting = self.waiting.load(Relaxed);
-        (responses != [0; 5] || retries + abandoned + waiting > 0).then(|| {
-            json!({
-                "Route": route,
-                "Responses": responses,
-                "Latencies": self.latencies.each_ref().map(|count| count.load(Relaxed)),
-                "LatencySeconds": self.microseconds.load(Relaxed) as f64 / 1e6,
-                "Retries": retries,
-                "Abandoned": abandoned,
-                "Assets": self.assets.load(Relaxed),
-                "Waiting": waiting,
-            })
+        (!self.responses.is_empty() || retries + abandoned + waiting > 0).then(|| {
+            let mut report = self.responses.report();
+            report["Route"] = json!(route);
+            report["Retries"] = json!(retries);
+            report["Abandoned"] = json!(abandoned);
+            report["Assets"] = json!(self.assets.load(Relaxed));
+            report["Waiting"] = json!(waiting);
+            report
         })
     }
 }

@@ -94,6 +94,11 @@ impl Tally {
         writes >= UNANSWERED_WRITES && now >= since + SILENCE
     }
 
+    /// A response has begun whose outcome is known only at its end.
+    pub fn note_stream(&self) {
+        lock(&self.0).unanswered = None;
+    }
+
     pub fn note_answer(&self, is_write: bool, is_error: bool) {
         let mut state = lock(&self.0);
         state.current.add(is_write, is_error);

@@ -45,14 +45,20 @@ impl PickOptions {
             arrived,
         }
     }
+
+    /// Whether its outcome counts for ejection. Another proxy judges its own requests.
+    pub fn is_judged(&self) -> bool {
+        self.hops == 0 && self.missing.is_none()
+    }
 }
 
 pub struct Choice {
-    pub task: HeaderValue,
+    /// The route as it was at the choice, if the request has waited for one. `index` is the task's position in its targets.
+    pub newer_route: Option<Arc<Route>>,
+    pub index: usize,
     pub lease: Lease,
-    pub on_probation: bool,
-    pub version: u64,
-    pub standby: bool,
+    /// The task is ejected, and this request tells whether it has recovered.
+    pub is_trial: bool,
 }
 
 /// Why a request gets no task.
@@ -83,7 +89,11 @@ pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &mut PickOptions) -
         }
         let now = Instant::now();
         if let Some(choice) = pick(&route, wish, now >= pass_on_at && wish.hops < MAX_HOPS) {
-            return Ok(choice);
+            let newer_route = Some(route);
+            return Ok(Choice {
+                newer_route,
+                ..choice
+            });
         }
         let may_pass_on = now < pass_on_at && route.targets.iter().any(|target| target.upstream.is_usable());
         let end = if may_pass_on {
@@ -132,20 +142,16 @@ async fn await_wake(proxy: &Proxy, route: Arc<Route>, end: Instant) -> Result<()
 
 /// The wished task, or else the next in turn. For another proxy's request, this node's tasks come first.
 fn pick(route: &Route, wish: &PickOptions, may_leave_node: bool) -> Option<Choice> {
-    let take = |target: &Target| {
-        let lease = target.upstream.lease()?;
-        let task = target.task.clone();
+    let take = |(index, target): (usize, &Target)| {
         Some(Choice {
-            task,
-            lease,
-            on_probation: target.on_probation,
-            version: target.version,
-            standby: target.standby,
+            newer_route: None,
+            index,
+            lease: target.upstream.lease()?,
+            is_trial: false,
         })
     };
     let needs_proven = wish.needs_proven_task && route.has_proven_task();
-    let is_active = |target: &Target| !target.standby && target.upstream.is_usable();
-    let has_active = route.targets.iter().any(is_active);
+    let has_active = route.targets.iter().any(Target::is_active);
     let is_allowed = |target: &Target| match wish.missing {
         Some(Missing { version, is_asset }) => target.version != version && (is_asset || !target.assets_only),
         None if needs_proven => !target.on_probation,
@@ -156,25 +162,35 @@ fn pick(route: &Route, wish: &PickOptions, may_leave_node: bool) -> Option<Choic
         }
     };
     let among = |local_only: bool| {
-        let fits = |target: &&Target| {
+        let fits = |(_, target): &(usize, &Target)| {
             target.upstream.is_usable() && (!local_only || target.upstream.is_local()) && is_allowed(target)
         };
-        let candidates = || route.targets.iter().filter(fits);
-        let wished = wish
-            .task
-            .as_ref()
-            .and_then(|task| candidates().find(|target| target.task == task));
-        wished.and_then(take).or_else(|| {
-            let turn = route
-                .state
-                .balancer
-                .turn
-                .fetch_add(1, Relaxed)
-                .checked_rem(candidates().count())?;
-            let others = candidates().skip(turn).chain(candidates());
-            let others = others.filter(|target| wish.failed.as_ref() != Some(&target.task));
-            others.chain(candidates()).find_map(take)
-        })
+        let fitting = || route.targets.iter().enumerate().filter(fits);
+        let wished = || fitting().find(|(_, target)| wish.task.as_ref() == Some(&target.task));
+        let has_not_failed = |(_, target): &(usize, &Target)| wish.failed.as_ref() != Some(&target.task);
+        let trial = || {
+            let mut ejected = fitting()
+                .filter(|(_, it)| it.health.is_ejected())
+                .filter(has_not_failed);
+            let choice =
+                take(ejected.find(|(_, it)| wish.is_judged() && it.health.claim_trial(Instant::now()))?)?;
+            Some(Choice {
+                is_trial: true,
+                ..choice
+            })
+        };
+        let next_in_turn = || {
+            // An ejected task is better than none.
+            let has_others = fitting().any(|(_, target)| !target.health.is_ejected());
+            let candidates = || fitting().filter(|(_, target)| !(has_others && target.health.is_ejected()));
+            let turn = route.state.balancer.turn.fetch_add(1, Relaxed);
+            let others = candidates()
+                .skip(turn.checked_rem(candidates().count())?)
+                .chain(candidates());
+            others.filter(has_not_failed).chain(fitting()).find_map(take)
+        };
+        let wished = wish.task.is_some().then(wished).flatten();
+        wished.and_then(take).or_else(trial).or_else(next_in_turn)
     };
     let local = if wish.hops > 0 { among(true) } else { None };
     let choice = local.or_else(|| may_leave_node.then(|| among(false))?)?;

@@ -2,7 +2,7 @@
 //! is tried once on the other.
 
 use crate::forward::balancer::{Missing, PickOptions};
-use crate::forward::send::{self, Forwarding, ServedBy};
+use crate::forward::send::{self, Forwarding};
 use crate::protocol::assets::{is_asset, is_code, is_html};
 use crate::protocol::hints::Hints;
 use crate::response::answers::Answer;
@@ -32,8 +32,8 @@ pub async fn forward(
     let (request, http2) = (send::copy(&first.request), first.http2);
     let is_code = is_code(request.uri().path());
     let answer = send::forward(proxy, route, first, hints).await;
-    let served_by = answer.extensions().get().copied();
-    let Some(ServedBy(version)) = served_by.filter(|_| is_missing(&answer, is_code)) else {
+    let version = answer.body().served_by.as_ref().map(|it| it.version);
+    let Some(version) = version.filter(|_| is_missing(&answer, is_code)) else {
         return answer;
     };
     let is_asset = is_asset(request.uri().path());

@@ -2,14 +2,17 @@
 
 use crate::counters::activity::OpenRequest;
 use crate::counters::connections::Connection;
+use crate::forward::attempt::Attempt;
 use crate::forward::balancer::{self, Choice, PickOptions, Shortage, no_task};
 use crate::forward::session::Session;
 use crate::protocol::assets::is_page;
 use crate::protocol::headers;
 use crate::protocol::hints::Hints;
+use crate::protocol::outcome::Outcome;
 use crate::protocol::upload::{Progress, Upload};
 use crate::response::answers::{self, Answer, Cause};
-use crate::response::download::Download;
+use crate::response::call::GrpcCall;
+use crate::response::download::{Download, ServedBy};
 use crate::state::proxy::Proxy;
 use crate::state::route::Route;
 use crate::state::table::Table;
@@ -78,17 +81,18 @@ pub async fn forward(
             route.state.metrics.count_retry();
         }
         let Choice {
-            task,
+            newer_route,
+            index,
             lease,
-            on_probation,
-            version,
-            standby,
+            is_trial,
         } = match balancer::choose(proxy, route, &mut wish).await {
             Ok(choice) => choice,
             Err(Shortage::NoTask) => break,
             Err(Shortage::Asleep(why)) => return why.answer(),
         };
-        let upstream = &lease.0;
+        let chosen_in = newer_route.as_ref().unwrap_or(route);
+        let (target, upstream) = (&chosen_in.targets[index], &lease.0);
+        let (task, on_probation) = (&target.task, target.on_probation);
         if on_probation
             && !is_repeatable
             && upstream.is_local()
@@ -112,7 +116,7 @@ pub async fn forward(
             },
         };
         if !upstream.is_local() {
-            headers::address_to_peer(request.headers_mut(), &route.id, &task, wish.hops + 1);
+            headers::address_to_peer(request.headers_mut(), &route.id, task, wish.hops + 1);
         } else if attempt > 0 {
             headers::take_peer_fields(request.headers_mut());
         }
@@ -131,31 +135,54 @@ pub async fn forward(
         }
         // What a task on probation fails at, the old version answers.
         let may_retry_old = on_probation && !is_fallback && spare.is_some();
-        let is_given_up = || may_retry_old && is_withdrawn(proxy, route, &task);
+        let is_given_up = || may_retry_old && is_withdrawn(proxy, route, task);
+        let sent_at = upstream.is_local().then(Instant::now);
         let sent = tokio::select! {
             biased;
             sent = send(&mut sender, request) => sent,
             failure = give_up(proxy, route, &lease, progress.as_deref(), is_given_up) => Err(failure),
         };
-        let is_error = sent
-            .as_ref()
-            .map_or(true, |response| response.status().is_server_error());
-        let is_clients_fault = || {
-            progress
-                .as_ref()
-                .is_some_and(|upload| upload.failure.get().is_some())
-        };
-        match (&missing_uri, &sent) {
-            _ if !upstream.is_local() || is_clients_fault() => {}
-            (Some(uri), Ok(response)) if is_page(uri.path(), response) => {
-                upstream.tally.note_removed_page(uri.path())
-            }
-            (Some(_), _) | (None, Err(Failure::Unsent(_))) => {}
-            (None, _) => upstream.tally.note_answer(!is_repeatable, is_error),
-        }
+        let is_clients_fault = progress.as_ref().is_some_and(|it| it.failure.get().is_some());
+        // A broken connection to another proxy is not the task's fault either.
+        let has_reached_task = !is_clients_fault
+            && match &sent {
+                Ok(_) => true,
+                Err(Failure::Unsent(_)) => false,
+                Err(_) => upstream.is_local(),
+            };
+        let mut substitute = None;
         let sent = sent.and_then(|response| match upstream.is_local() {
             true => Ok(response),
-            false => from_peer(response, upstream),
+            false => from_peer(response, upstream, &mut substitute),
+        });
+        let response = sent.as_ref().ok();
+        let outcome = response.map_or(Outcome::UNANSWERED, Outcome::of);
+        let is_error = outcome.is_error();
+        let mut call = response.and_then(|it| GrpcCall::of(it, progress.as_ref()));
+        let cause = response.and_then(|it| it.extensions().get::<Cause>());
+        let is_by_target = substitute.is_none() && cause.is_none_or(|it| *task == it.task);
+        if has_reached_task {
+            let counted = Attempt {
+                index,
+                took: sent_at.filter(|_| !is_fallback).map(|at| at.elapsed()),
+                is_write: !is_repeatable,
+                // A session stays with its task, so its errors say little about what others would get.
+                is_judged: wish.is_judged() && is_by_target && wish.task.as_ref() != Some(task),
+                is_trial,
+            };
+            counted.count(chosen_in, outcome, call.as_deref_mut());
+        }
+        if let Some((uri, response)) = missing_uri.as_ref().zip(response)
+            && upstream.is_local()
+            && is_page(uri.path(), response)
+        {
+            upstream.tally.note_removed_page(uri.path());
+        }
+        let served_by = substitute.or_else(|| {
+            is_by_target.then(|| ServedBy {
+                task: task.clone(),
+                version: target.version,
+            })
         });
         request = match (sent, spare) {
             (_, Some(spare)) if is_error && may_retry_old && route.has_proven_task() => {
@@ -165,15 +192,14 @@ pub async fn forward(
             }
             (Ok(response), _) => {
                 let cookie = session
-                    .filter(|_| upstream.is_local() && !standby && !is_fallback)
-                    .and_then(|it| it.cookie_for(&task));
-                let mut answer = pass_on(response, progress.is_some(), &task, lease, open, sender, upgrade);
+                    .filter(|_| upstream.is_local() && !target.standby && !is_fallback)
+                    .and_then(|it| it.cookie_for(task));
+                let mut answer = pass_on(response, progress.is_some(), task, lease, open, sender, upgrade);
                 if let Some(cookie) = cookie {
                     answer.headers_mut().append(SET_COOKIE, cookie);
                 }
-                if route.has_two_versions {
-                    answer.extensions_mut().insert(ServedBy(version));
-                }
+                let body = answer.body_mut();
+                (body.served_by, body.call) = (served_by, call);
                 return answer;
             }
             (Err(Failure::Unsent(request)), _) => *request,
@@ -181,12 +207,13 @@ pub async fn forward(
                 sends += 1;
                 // A session's task gets a second chance: it may just have closed an unused connection.
                 if wish.task.is_none() || sends > 1 {
-                    (wish.task, wish.failed) = (None, Some(task));
+                    (wish.task, wish.failed) = (None, Some(task.clone()));
                 }
                 spare
             }
             (Err(failure), _) => {
-                let answer = answer_for(&failure, progress.as_deref(), Some(&task));
+                let mut answer = answer_for(&failure, progress.as_deref(), Some(task));
+                answer.body_mut().served_by = served_by;
                 let tells_peer = wish.hops > 0
                     && answer.status() == StatusCode::BAD_GATEWAY
                     && !matches!(failure, Failure::Invalid);
@@ -211,8 +238,14 @@ fn is_withdrawn(proxy: &Proxy, route: &Route, task: &HeaderValue) -> bool {
     current(&proxy.table(), route).is_some_and(|route| route.targets.iter().all(|target| target.task != task))
 }
 
-/// Reads what another proxy says with its answer.
-fn from_peer(mut response: Response<Incoming>, upstream: &Upstream) -> Result<Response<Incoming>, Failure> {
+/// Reads what another proxy says with its answer. `substitute` is set if it has chosen another task.
+fn from_peer(
+    mut response: Response<Incoming>,
+    upstream: &Upstream,
+    substitute: &mut Option<ServedBy>,
+) -> Result<Response<Incoming>, Failure> {
+    let served_by = response.headers_mut().remove(headers::SERVED_BY);
+    *substitute = served_by.as_ref().and_then(ServedBy::from_field);
     if response.headers_mut().remove(headers::RETIRED).is_some() {
         upstream.forget_http2();
     }
@@ -363,7 +396,3 @@ fn pass_on(
     });
     response.map(|_| Download::default())
 }
-
-/// An extension of a response: the version of the task that sent it.
-#[derive(Clone, Copy)]
-pub struct ServedBy(pub u64);

@@ -1,9 +1,10 @@
 //! The fields that a proxy removes and adds.
 
 use crate::protocol::limits::{MAX_FIELDS, MAX_HEADER_BYTES};
+use crate::protocol::outcome;
 use hyper::header::{
-    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue, TE,
-    TRANSFER_ENCODING, UPGRADE,
+    CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue, TE, TRANSFER_ENCODING,
+    UPGRADE,
 };
 use hyper::http::request::Parts;
 use std::borrow::Cow;
@@ -24,6 +25,8 @@ pub const RETIRED: HeaderName = HeaderName::from_static("creel-retired");
 pub const UNANSWERED: HeaderName = HeaderName::from_static("creel-unanswered");
 /// Likewise: why that proxy has answered itself, and about which task.
 pub const CAUSE: HeaderName = HeaderName::from_static("creel-cause");
+/// Likewise: the task that has served the request, if it is not the one that was asked for.
+pub const SERVED_BY: HeaderName = HeaderName::from_static("creel-served-by");
 
 /// The request's host as it was sent, which HTTP/2 and absolute URIs have outside the header. None unless there is exactly one.
 pub fn authority(request: &Parts) -> Option<HeaderValue> {
@@ -130,11 +133,7 @@ pub fn restates_request(name: &str) -> bool {
 }
 
 pub fn is_grpc(request: &Parts) -> bool {
-    let kind = request
-        .headers
-        .get(CONTENT_TYPE)
-        .and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
-    request.version == hyper::Version::HTTP_2 && kind.is_some_and(|rest| !rest.starts_with(b"-web"))
+    request.version == hyper::Version::HTTP_2 && outcome::is_grpc(&request.headers)
 }
 
 /// Removes the fields that concern one connection only.

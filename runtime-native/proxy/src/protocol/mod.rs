@@ -8,6 +8,7 @@ pub mod hints;
 pub mod inflow;
 pub mod limits;
 pub mod origin;
+pub mod outcome;
 pub mod paths;
 pub mod proxy_protocol;
 pub mod refusals;

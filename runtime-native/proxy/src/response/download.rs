@@ -3,10 +3,12 @@
 use crate::counters::activity::OpenRequest;
 use crate::counters::connections::Exchange;
 use crate::protocol::upload::{Error, Polled};
+use crate::response::call::GrpcCall;
 use crate::response::compressor::Compressor;
 use crate::upstream::{Lease, Sender};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::header::HeaderValue;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -17,6 +19,31 @@ pub struct Download {
     source: Option<Source>,
     pub compressor: Option<Box<Compressor>>,
     pub exchange: Option<Exchange>,
+    /// Also for the proxy's own answer about a task that has failed.
+    pub served_by: Option<ServedBy>,
+    pub call: Option<Box<GrpcCall>>,
+}
+
+/// A task, and the version of its service's spec.
+#[derive(Clone)]
+pub struct ServedBy {
+    pub task: HeaderValue,
+    pub version: u64,
+}
+
+impl ServedBy {
+    /// For the proxy that the client has asked.
+    pub fn to_field(&self) -> Option<HeaderValue> {
+        HeaderValue::try_from(format!("{}/{}", self.task.to_str().ok()?, self.version)).ok()
+    }
+
+    pub fn from_field(field: &HeaderValue) -> Option<Self> {
+        let (task, version) = field.to_str().ok()?.split_once('/')?;
+        Some(Self {
+            task: task.parse().ok()?,
+            version: version.parse().ok()?,
+        })
+    }
 }
 
 struct Source {
@@ -81,6 +108,9 @@ impl Download {
             Poll::Ready(Some(Err(_))) if source.may_break => Poll::Ready(None),
             polled => polled,
         };
+        if let (Some(call), Poll::Ready(frame)) = (&mut self.call, &polled) {
+            call.observe(frame, &source.body);
+        }
         source.has_ended = matches!(polled, Poll::Ready(None));
         if let Some(exchange) = &mut self.exchange {
             exchange.set_unread(false);

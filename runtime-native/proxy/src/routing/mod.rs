@@ -1,6 +1,7 @@
 //! Finds a request's route and applies its rules.
 
 mod calls;
+mod record;
 mod redirects;
 pub mod request;
 mod rules;

@@ -5,17 +5,16 @@ use crate::counters::connections::Exchange;
 use crate::forward::balancer::{PickOptions, no_task};
 use crate::forward::fallback;
 use crate::forward::send::{Forwarding, forward};
-use crate::protocol::assets::is_asset;
 use crate::protocol::hints::Hints;
 use crate::protocol::origin::Origin;
+use crate::protocol::outcome::Outcome;
 use crate::protocol::paths::{self, Found};
 use crate::protocol::refusals::Refusal;
 use crate::protocol::upload::{RequestBody, Upload};
 use crate::protocol::{headers, urls};
 use crate::response::answers::{self, Answer, Cause};
-use crate::routing::rules::MAINTENANCE;
+use crate::routing::record::Record;
 use crate::routing::visit::Visit;
-use crate::state::access_log::Line;
 use crate::state::auth::Verdict;
 use crate::state::proxy::Proxy;
 use crate::state::readiness;
@@ -103,12 +102,18 @@ async fn from_peer(
         exchange,
         head,
         body,
-        PickOptions::new(Some(task), hops, arrived),
+        PickOptions::new(Some(task.clone()), hops, arrived),
     );
     let fields = forwarding.request.headers_mut();
     fields.insert(HOST, authority);
     fields.extend(credentials.map(|it| (PROXY_AUTHORIZATION, it)));
-    forward(proxy, &route, forwarding, hints).await
+    let mut answer = forward(proxy, &route, forwarding, hints).await;
+    let substitute = answer.body_mut().served_by.take().filter(|it| it.task != task);
+    match substitute.and_then(|it| it.to_field()) {
+        Some(field) => answer.headers_mut().insert(headers::SERVED_BY, field),
+        None => answer.headers_mut().remove(headers::SERVED_BY),
+    };
+    answer
 }
 
 async fn from_client(
@@ -145,8 +150,8 @@ async fn from_client(
         (find_route(&table, &head, &host), origin)
     };
     let (method, uri) = (head.method.clone(), head.uri.clone());
-    let (answer, route) = match found {
-        Err(answer) => (*answer, None),
+    let (mut answer, route, served_by) = match found {
+        Err(answer) => (*answer, None, None),
         Ok(route) => {
             let rules = route.config.rules.as_deref();
             let mut ruled =
@@ -183,38 +188,27 @@ async fn from_client(
                 forward(proxy, &route, forwarding, hints).await
             };
             pending.finish();
+            // An error page replaces the body.
+            let served_by = answer.body_mut().served_by.take();
             if let Some((rules, visit)) = ruled {
                 answer = Box::pin(rules.finish(proxy, visit, answer)).await;
             }
-            (answer, Some(route))
+            (answer, Some(route), served_by)
         }
     };
-    let took = arrived.elapsed();
-    // A wildcard's route is watched for errors also while some of its hosts are in maintenance.
-    let cause = answer.extensions().get::<Cause>();
-    if let Some(route) = route
-        .as_ref()
-        .filter(|_| cause.is_none_or(|it| it.code != MAINTENANCE))
-    {
-        route.state.metrics.count(answer.status(), took);
-        if !answer.status().is_server_error() && is_asset(uri.path()) {
-            route.state.metrics.count_asset();
-        }
-    }
-    if route.as_ref().is_none_or(|route| route.config.log) {
-        proxy.access_log.add(&Line {
-            client: origin.client,
-            method: method.as_str(),
-            host: &host,
-            path: uri.path(),
-            status: answer.status().as_u16(),
-            took,
-            route: route
-                .as_ref()
-                .and_then(|route| route.id.to_str().ok())
-                .unwrap_or_default(),
-            cause,
-        });
+    let record = Record {
+        client: origin.client,
+        method,
+        host,
+        uri,
+        took: arrived.elapsed(),
+        route,
+        cause: answer.extensions_mut().remove(),
+        served_by,
+    };
+    match &mut answer.body_mut().call {
+        Some(call) => call.on_end(move |outcome| record.write(proxy, outcome)),
+        None => record.write(proxy, Outcome::of(&answer)),
     }
     answer
 }

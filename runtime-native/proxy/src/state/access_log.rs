@@ -1,7 +1,7 @@
 //! The access log: a line of JSON for each request. A thread writes it, so that a slow or full disk delays no request.
 
 use crate::lock;
-use crate::response::answers::Cause;
+use crate::protocol::outcome::Outcome;
 use serde::Serialize;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -23,10 +23,13 @@ pub struct Line<'a> {
     pub method: &'a str,
     pub host: &'a str,
     pub path: &'a str,
-    pub status: u16,
+    pub outcome: Outcome,
     pub took: Duration,
     pub route: &'a str,
-    pub cause: Option<&'a Cause>,
+    /// These two may be empty.
+    pub cause: &'a str,
+    pub task: &'a str,
+    pub version: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -38,12 +41,18 @@ struct Written<'a> {
     host: &'a str,
     path: &'a str,
     status: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    grpc: Option<u8>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    error: bool,
     microseconds: u64,
     route: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     cause: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     task: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<u64>,
 }
 
 #[derive(Default)]
@@ -81,11 +90,14 @@ impl AccessLog {
             method: short(line.method),
             host: line.host,
             path: short(line.path),
-            status: line.status,
+            status: line.outcome.status.as_u16(),
+            grpc: line.outcome.grpc_status,
+            error: line.outcome.is_error(),
             microseconds: line.took.as_micros() as u64,
             route: line.route,
-            cause: line.cause.map_or("", |cause| short(&cause.code)),
-            task: line.cause.map_or("", |cause| short(&cause.task)),
+            cause: short(line.cause),
+            task: short(line.task),
+            version: line.version,
         };
         let mut waiting = lock(&self.waiting);
         if waiting.is_empty() {

@@ -2,6 +2,8 @@
 
 pub mod access_log;
 pub mod auth;
+pub mod ejection;
+pub mod health;
 pub mod proxy;
 pub mod readiness;
 pub mod route;

@@ -62,7 +62,7 @@ impl Proxy {
     }
 
     /// Changes entries; with `full`, all others are removed. Returns the errors of those that it has left out.
-    pub fn apply(&self, full: bool, set: HashMap<String, String>, remove: &[String]) -> Vec<String> {
+    pub fn apply(&'static self, full: bool, set: HashMap<String, String>, remove: &[String]) -> Vec<String> {
         let mut entries = lock(&self.entries);
         if full {
             entries.retain(|key, _| set.contains_key(key));
@@ -93,6 +93,10 @@ impl Proxy {
                 upstream.withdraw();
                 withdrawn.push(Arc::downgrade(upstream));
             }
+        }
+        let earlier = withdrawn.iter().filter_map(Weak::upgrade);
+        for upstream in table.upstreams.values().cloned().chain(earlier) {
+            upstream.note_live_nodes(self, &table.live_nodes);
         }
         self.demand.prune(&table);
         self.changed.notify_waiters();

@@ -2,6 +2,7 @@
 
 use crate::counters::clients::RateLimiter;
 use crate::counters::metrics::Metrics;
+use crate::state::health::{Ejections, Health};
 use crate::state::service::Service;
 use crate::upstream::Upstream;
 use crate::{config, lock};
@@ -39,6 +40,7 @@ pub struct RouteState {
     pub metrics: Metrics,
     pub rate: RateLimiter,
     pub balancer: Balancer,
+    pub ejections: Ejections,
     /// Requests that have not ended.
     pub requests: Arc<AtomicUsize>,
 }
@@ -51,6 +53,13 @@ pub struct Target {
     pub version: u64,
     pub standby: bool,
     pub assets_only: bool,
+    pub health: Arc<Health>,
+}
+
+impl Target {
+    pub fn is_active(&self) -> bool {
+        !self.standby && self.upstream.is_usable()
+    }
 }
 
 #[derive(Default)]

@@ -11,7 +11,9 @@ use hyper::header::HeaderValue;
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The host of the routes for all hosts, and of the certificate for handshakes without a name.
 const ANY_HOST: &str = "*";
@@ -32,12 +34,16 @@ pub struct Table {
     /// The public keys of the cluster's proxies.
     pub peer_keys: HashSet<Vec<u8>>,
     pub standing: Standing,
+    /// The ids of the nodes that the managers list, and do not take for down.
+    pub live_nodes: HashSet<String>,
 }
 
 /// The entries that routes refer to, by their ids.
 #[derive(Default)]
 struct Parts<'a> {
     node_id: &'a str,
+    /// The position of this node among the live ones.
+    rank: usize,
     backends: HashMap<&'a str, &'a config::Backends>,
     tasks: HashMap<&'a str, &'a config::Task>,
     peers: HashMap<&'a str, Place>,
@@ -60,6 +66,9 @@ impl Table {
                 Entry::Task(task) => drop(parts.tasks.insert(&task.id, task)),
                 Entry::Peer(peer) => {
                     nodes.push(peer);
+                    if !peer.is_down {
+                        table.live_nodes.insert(peer.node_id.clone());
+                    }
                     let Some(key) = peers::public_key(&peer.key) else {
                         continue;
                     };
@@ -80,6 +89,11 @@ impl Table {
         if let Some(own) = nodes.iter().find(|node| node.node_id == parts.node_id) {
             table.standing = Standing::of(own);
         }
+        parts.rank = table
+            .live_nodes
+            .iter()
+            .filter(|id| id.as_str() < parts.node_id)
+            .count();
         for config in routes {
             let route = table.add(format!("{}{}", config.host, config.path), config, &parts, before);
             table.hosts.entry(config.host.clone()).or_default().extend(route);
@@ -109,6 +123,9 @@ impl Table {
         let id = HeaderValue::from_str(&name).ok()?;
         let backends = parts.backends.get(config.service_id.as_str());
         let probation = backends.map_or(0, |backends| backends.probation);
+        let old = before.routes.get(&name);
+        let old_targets = old.map_or(&[][..], |old| &old.targets);
+        let healths: HashMap<_, _> = old_targets.iter().map(|it| (&it.task, &it.health)).collect();
         let mut targets = Vec::new();
         for backend in backends.iter().flat_map(|backends| &backends.tasks) {
             let place = parts.place_of(backend, config, &name);
@@ -122,6 +139,7 @@ impl Table {
             let upstream = upstream.clone();
             upstream.tally.begin(probation);
             targets.push(Target {
+                health: healths.get(&task).map(|it| Arc::clone(it)).unwrap_or_default(),
                 task,
                 upstream,
                 on_probation: backend.on_probation,
@@ -130,15 +148,14 @@ impl Table {
                 assets_only: backend.assets_only,
             });
         }
-        let old = before.routes.get(&name);
         let state = old.map(|old| old.state.clone()).unwrap_or_default();
-        if old.is_some_and(|old| {
-            !old.targets
-                .iter()
-                .map(|t| &t.task)
-                .eq(targets.iter().map(|t| &t.task))
-        }) {
+        fn rotation(targets: &[Target]) -> impl Iterator<Item = (&HeaderValue, bool)> {
+            targets.iter().map(|it| (&it.task, it.standby))
+        }
+        if !rotation(old_targets).eq(rotation(&targets)) {
             state.balancer.end_shortage();
+            // Otherwise clients with one long connection each, on different nodes, would all reach the same task.
+            state.balancer.turn.store(parts.rank, Relaxed);
         }
         let service = self
             .services
@@ -157,6 +174,7 @@ impl Table {
             service,
             state,
         });
+        route.limit_ejections(Instant::now());
         self.routes.insert(name, route.clone());
         Some(route)
     }

@@ -1,8 +1,10 @@
 //! Connections to a task on this node, or to the proxy of another node.
 
 mod early;
+mod loss;
 mod multiplexed;
 
+use crate::counters::metrics::Responses;
 use crate::counters::probation::Tally;
 use crate::lock;
 use crate::protocol::limits::{MAX_BUFFER_BYTES, MAX_FIELDS};
@@ -12,6 +14,7 @@ use crate::system::workers::{self, MAX_WORKERS};
 use crate::tls::peers::{self, PeerIdentity};
 use crate::tls::tasks;
 use crate::upstream::early::ReadToEnd;
+use crate::upstream::loss::{Link, Links};
 use crate::upstream::multiplexed::Multiplexed;
 use creel_failure::Backoff;
 use hyper::client::conn::http1;
@@ -68,6 +71,7 @@ pub enum Sender {
 pub struct Upstream {
     place: Place,
     pub tally: Tally,
+    pub responses: Responses,
     requests: AtomicUsize,
     withdrawn: AtomicBool,
     is_down: AtomicBool,
@@ -76,6 +80,7 @@ pub struct Upstream {
     pools: [Mutex<Pool>; MAX_WORKERS],
     /// When a node was last asked whether it is there, and whether it was lost.
     checked: tokio::sync::Mutex<Option<(Instant, bool)>>,
+    links: Arc<Mutex<Links>>,
 }
 
 /// Unused connections, each with the time of its last use.
@@ -101,12 +106,14 @@ impl Upstream {
         Arc::new(Self {
             place,
             tally: Tally::default(),
+            responses: Responses::default(),
             requests: AtomicUsize::new(0),
             withdrawn: AtomicBool::new(false),
             is_down: AtomicBool::new(false),
             error: Mutex::default(),
             pools: Default::default(),
             checked: tokio::sync::Mutex::default(),
+            links: Arc::default(),
         })
     }
 
@@ -155,6 +162,16 @@ impl Upstream {
             Place::Task { id, .. } => self.tally.report(id),
             Place::Node { .. } => None,
         }
+    }
+
+    /// The metrics of a task on this node, for creeld; none before its first request.
+    pub fn metrics(&self) -> Option<Value> {
+        let (Place::Task { id, .. }, false) = (&self.place, self.responses.is_empty()) else {
+            return None;
+        };
+        let mut report = self.responses.report();
+        report["id"] = json!(id);
+        Some(report)
     }
 
     /// Why it gets no requests, for creeld.
@@ -212,6 +229,7 @@ impl Upstream {
         if let Ok(Sender::Http2(sender)) = &opened {
             self.keep(Sender::Http2(sender.clone()));
         }
+        self.watch_for_loss(proxy);
         opened.map_err(|error| self.mark_down(proxy, &error)).ok()
     }
 
@@ -229,7 +247,7 @@ impl Upstream {
                     peers::connect(proxy.identity(), stream, key, http2),
                 );
                 // Between nodes, an answer has some fields more.
-                handshake(secured.await??, http2, 2).await
+                handshake(Link::new(secured.await??, &self.links), http2, 2).await
             }
         }
     }
@@ -270,6 +288,7 @@ impl Upstream {
         if !self.is_down.swap(true, SeqCst) {
             self.close_unused();
             tokio::spawn(await_return(proxy, self.clone()));
+            self.watch_for_loss(proxy);
         }
     }
 }

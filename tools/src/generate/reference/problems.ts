@@ -104,8 +104,12 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "1 to 2 minutes",
   ],
   "site-failing": [
-    "no task of a route is ready or can be reached, or most of its requests have got a 5xx or no response for a minute ([routes](proxy.md#detection-of-failing-sites))",
+    "no task of a route is ready or can be reached, or most of its requests have failed for a minute ([routes](proxy.md#detection-of-failing-sites))",
     "at once; 30 s if no task is ready",
+  ],
+  "replica-ejected": [
+    "a replica fails requests while others succeed, so the proxies have [ejected](proxy.md#ejection-of-failing-replicas) it",
+    "1 min",
   ],
   "dns-failed": [
     "[published DNS records](../networking/dns-failover.md) cannot be updated, or point elsewhere; reported as one problem",
