@@ -24,9 +24,12 @@ export interface MissingPorts {
 const hasBeenReady = ({ runningSince, desiredState }: TaskRecord): boolean =>
   runningSince > 0 && desiredState !== TaskState.TASK_STATE_REMOVE;
 
-/** The last task of the slot that was ready, other than `task`. */
+/** The other task of the slot that gets traffic, or else the last that was ready. A cancelled update may have left a later one. */
 export function predecessorOf(view: StoreView, service: Service, task: TaskRecord): TaskRecord | undefined {
-  return tasksInSlot(view, service, task).findLast((each) => each.id !== task.id && hasBeenReady(each));
+  const earlier = tasksInSlot(view, service, task).filter(
+    (each) => each.id !== task.id && hasBeenReady(each),
+  );
+  return earlier.findLast(acceptsTraffic) ?? earlier.at(-1);
 }
 
 /** Undefined if the task serves all required ports, or is not observed. */
