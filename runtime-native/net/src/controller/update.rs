@@ -258,7 +258,8 @@ impl Controller {
             .networks
             .get_mut(id)
             .ok_or_else(|| Error::not_found("network", id))?;
-        let vips: Vec<Vip> = update
+        let has_new_rank = network.update_rank();
+        let mut vips: Vec<Vip> = update
             .set
             .iter()
             .filter_map(|b| network.vip_of(b, &self.silent_nodes))
@@ -288,6 +289,9 @@ impl Controller {
             freed.extend(old.and_then(|b| b.vip));
         }
         freed.extend(obsolete.iter().filter_map(|id| balancers.remove(id)?.vip));
+        if has_new_rank {
+            vips = network.vips(&self.silent_nodes);
+        }
         let removed = freed.into_iter().filter(|vip| !vips.iter().any(|v| v.0 == *vip));
         let removed: Vec<Vip> = removed.map(|vip| (vip, None)).collect();
         Ok((removed.into_iter().chain(vips).collect(), opened))

@@ -15,6 +15,13 @@ use std::net::Ipv4Addr;
 const MAX_SEPARATE_PORTS: usize = 8;
 
 impl Network {
+    /// Call when the peers have changed. Returns whether the rank has, and with it the targets of all balancers.
+    pub(crate) fn update_rank(&mut self) -> bool {
+        let nodes = self.record.peers.values().map(|peer| peer.vtep);
+        let rank = BTreeSet::from_iter(nodes.filter(|node| *node < self.here)).len();
+        std::mem::replace(&mut self.rank, rank) != rank
+    }
+
     /// The virtual addresses, without backends on the `silent` nodes (by data-path address).
     pub(crate) fn vips(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<Vip> {
         let all = self.record.balancers.values();
@@ -84,7 +91,7 @@ impl Network {
         }
         // Nodes begin at different backends. Otherwise the first would get all connections of clients that open only one.
         for group in &mut targets.groups {
-            let first = u32::from(self.here) as usize % group.backends.len();
+            let first = self.rank % group.backends.len();
             group.backends.rotate_left(first);
         }
         targets

@@ -59,6 +59,8 @@ pub(crate) struct Network {
     pub(crate) name: String,
     /// This node's data-path address, on an overlay.
     pub(crate) here: Ipv4Addr,
+    /// This node's position among the nodes of the overlay. Its round robin starts at the backend with this position.
+    pub(crate) rank: usize,
 }
 
 impl Network {
@@ -69,6 +71,7 @@ impl Network {
             chosen: BTreeSet::new(),
             name: String::new(),
             here: Ipv4Addr::UNSPECIFIED,
+            rank: 0,
         }
     }
 
@@ -177,6 +180,7 @@ impl Network {
     /// Writes the locations of addresses and the virtual addresses of an overlay anew; `here` is this node's data-path address.
     pub(crate) fn program(&mut self, here: Ipv4Addr, silent: &BTreeSet<Ipv4Addr>) -> Result<()> {
         self.here = here;
+        self.update_rank();
         let vips = self.vips(silent);
         if let Devices::Overlay(overlay) = &mut self.devices {
             overlay.write_vips(&vips)?;

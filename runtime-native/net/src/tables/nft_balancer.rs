@@ -107,7 +107,8 @@ fn write_pool(
 ) -> WrittenPool {
     let (old_rules, old_slots) = old.map_or((&[][..], &[][..]), |old| (&old.rules, &old.slots));
     let (rules, slots) = (rules_of(protocol, &targets), targets.slots(old_slots));
-    if old.is_none() || rules != old_rules {
+    // New rules count from zero, so each node starts at its own first backend again.
+    if old.is_none() || rules != old_rules || !targets.sticky {
         match old {
             Some(_) => batch.delete_rules(chain),
             None => batch.chain(chain, None),

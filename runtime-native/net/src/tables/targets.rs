@@ -7,6 +7,9 @@ use std::net::IpAddr;
 /// nodes of different releases disagree.
 pub(crate) const STICKY_SLOTS: u32 = 1024;
 
+/// In so many slots of round robin, the backends have the order that is particular to this node.
+const ORDERED_SLOTS: usize = 16;
+
 /// The backends among which new connections to some ports are balanced.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Targets<Address> {
@@ -98,14 +101,18 @@ fn mix(value: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// A slot for each backend. Most stay in their old slots, so that one task changes few elements.
+/// A slot for each backend. The first are in their order. Most others stay in their old slots, so that one task changes few elements.
 fn arranged(old: &[Option<IpAddr>], group: &Group<IpAddr>) -> Slots {
     if old.is_empty() {
         return group.addresses().map(Some).collect();
     }
     let mut unplaced: BTreeSet<_> = group.addresses().collect();
-    let kept = |n| unplaced.take(old.get(n).and_then(Option::as_ref)?);
-    let mut slots: Slots = (0..group.backends.len()).map(kept).collect();
+    let wanted = |(n, address)| match n < ORDERED_SLOTS {
+        true => Some(address),
+        false => *old.get(n)?,
+    };
+    let place = |slot| unplaced.take(&wanted(slot)?);
+    let mut slots: Slots = group.addresses().enumerate().map(place).collect();
     let mut rest = unplaced.into_iter();
     for slot in slots.iter_mut().filter(|slot| slot.is_none()) {
         *slot = rest.next();
@@ -135,16 +142,20 @@ mod tests {
     }
 
     #[test]
-    fn backends_keep_their_slots() {
-        let slots = |names| group(names).addresses().map(Some).collect::<Slots>();
+    fn the_first_backends_are_in_order_and_the_others_keep_their_slots() {
+        let slots = |names: &str| group(names).addresses().map(Some).collect::<Slots>();
+        assert_eq!(arranged(&slots("abc"), &group("bcda")), slots("bcda"));
+        let long = |names| format!("0123456789ABCDEF{names}");
         for (old, new, expected) in [
-            ("", "ba", "ba"),
             ("bcd", "abcd", "bcda"),
             ("abcd", "bcd", "dbc"),
             ("abcd", "abde", "abed"),
             ("ab", "", ""),
         ] {
-            assert_eq!(arranged(&slots(old), &group(new)), slots(expected));
+            assert_eq!(
+                arranged(&slots(&long(old)), &group(&long(new))),
+                slots(&long(expected))
+            );
         }
     }
 

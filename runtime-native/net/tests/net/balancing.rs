@@ -495,3 +495,53 @@ fn virtual_addresses_of_ipv6_use_the_same_methods() {
         );
     }
 }
+
+#[test]
+fn nodes_start_at_different_backends_after_every_change() {
+    let world = World::new();
+    // Their addresses leave the same remainder by two, three and four.
+    let nodes = [12, 24, 36].map(|n| world.node(n));
+    let clients = [0, 1, 2].map(|n| {
+        let (node, id) = (&nodes[usize::from(n)], format!("client{n}"));
+        node.host().create_overlay(overlay("user", 4097)).unwrap();
+        let netns = node.sandbox(&id);
+        let attached = endpoint(&id, "user", "eth0", user(20 + n));
+        node.host().connect(attached).unwrap();
+        netns
+    });
+    for n in TASKS {
+        let id = format!("t{n}");
+        let netns = nodes[0].sandbox(&id);
+        let attached = endpoint(&id, "user", "eth0", user(n));
+        nodes[0].host().connect(attached).unwrap();
+        serve_tcp(&netns, 80, &id);
+    }
+    let assert_all_differ = |when: &str| {
+        let first = |client| tag(&ask(client, user(100), 80).unwrap());
+        let reached = clients.each_ref().map(first);
+        assert_eq!(BTreeSet::from_iter(&reached).len(), 3, "{when}: {reached:?}");
+    };
+    // The service grows before the nodes know of each other.
+    for count in 1..=3 {
+        for node in &nodes {
+            set_on(node, "user", virtual_address(100, &TASKS[..count]));
+        }
+    }
+    for node in &nodes {
+        let tasks = TASKS.map(|n| peer(user(n), nodes[0].address, false));
+        let clients = (20..).zip(&nodes).map(|(n, at)| peer(user(n), at.address, false));
+        let update = Update {
+            set_peers: clients.chain(tasks).collect(),
+            ..Update::default()
+        };
+        node.host().apply("user", update).unwrap();
+    }
+    assert_all_differ("at first");
+    for tasks in [&[10, 11, 12, 13][..], &[11, 12, 13], &[11, 13, 14], &TASKS] {
+        ask(&clients[0], user(100), 80).unwrap();
+        for node in &nodes {
+            set_on(node, "user", virtual_address(100, tasks));
+        }
+        assert_all_differ(&format!("{tasks:?}"));
+    }
+}
