@@ -25,6 +25,7 @@ use crate::kernel::conntrack::ConntrackFlusher;
 use crate::kernel::link::{Link, Links, Peer as LinkPeer};
 use crate::kernel::netns::Netns;
 use crate::kernel::nft::Nft;
+use crate::kernel::sysctl;
 use crate::networks::network::{Devices, Network, NetworkRecord, ensure_bridge};
 use crate::networks::overlay::{Overlay, Underlay};
 use crate::networks::spec::Spec;
@@ -113,6 +114,8 @@ impl Controller {
         controller.restore()?;
         controller.close_visitor_paths()?;
         controller.rebuild_host_table()?;
+        // The kernel has loaded conntrack for these rules.
+        controller.netns.run(sysctl::extend_conntrack_timeouts_here)?;
         // Their ports are served again already, so these do not wait for the next update.
         for id in controller.sandbox_ids() {
             if !controller.visitor_links(&id).is_empty() {

@@ -2,6 +2,7 @@
 
 use crate::kernel::netns::Netns;
 use crate::types::error::{Context, Result};
+use creel_failure::OrWarn;
 use std::path::Path;
 use std::{fs, io};
 
@@ -44,6 +45,28 @@ fn enlarge_neighbour_tables_in(settings: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Conntrack's settings for TCP that would end a connection which both sides keep: the kernel's default, and Creel's value.
+const TCP_TRACKING: [(&str, u32, u32); 3] = [
+    // 24 days: a timeout must fit into 31 bits of milliseconds.
+    ("timeout_established", 432_000, 2_073_600),
+    // One side has finished sending, and may wait for an answer. Clients that vanish in this state leave their entries behind.
+    ("timeout_close_wait", 60, 3_600),
+    // After so many equal packets, such as duplicate ACKs, an idle connection would be forgotten in five minutes.
+    ("max_retrans", 3, 255),
+];
+
+/// Makes conntrack remember quiet TCP connections in the calling thread's namespace, which need their entries for translation and
+/// for their return route. A setting that someone has changed stays.
+pub(crate) fn extend_conntrack_timeouts_here() {
+    for (name, default, value) in TCP_TRACKING {
+        let name = format!("netfilter/nf_conntrack_tcp_{name}");
+        let current = fs::read_to_string(format!("/proc/sys/net/{name}"));
+        if current.is_ok_and(|text| text.trim().parse() == Ok(default)) {
+            write_here(&name, &value.to_string()).or_warn("extend a timeout of conntrack");
+        }
+    }
 }
 
 /// Whether the kernel has IPv6, which `ipv6.disable=1` removes.

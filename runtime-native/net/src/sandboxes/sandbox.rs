@@ -91,6 +91,7 @@ impl PreparedNetns {
             // filtering would drop them.
             sysctl::write_here("ipv4/conf/all/rp_filter", "0")?;
             sysctl::write_here("ipv4/conf/default/rp_filter", "0")?;
+            sysctl::extend_conntrack_timeouts_here();
             Ok((netlink, DnsSockets::bind_here()?))
         })?;
         Ok(Self {
@@ -122,7 +123,10 @@ impl Sandbox {
     /// Opens the namespace mounted at `path`.
     pub(crate) fn open(path: &Path, record: SandboxRecord) -> Result<Self> {
         let netns = Netns::open(path)?;
-        let netlink = netns.run(|| Ok((NetlinkSockets::open_here()?, DnsSockets::bind_here()?)))??;
+        let netlink = netns.run(|| {
+            sysctl::extend_conntrack_timeouts_here();
+            Ok((NetlinkSockets::open_here()?, DnsSockets::bind_here()?))
+        })??;
         Ok(Self::new(netns, record, netlink))
     }
 

@@ -88,6 +88,7 @@ pub(crate) fn start_routing(
         );
     }
     sysctl::write(netns, &settings)?;
+    netns.run(sysctl::extend_conntrack_timeouts_here)?;
     for subnet in spec.subnets() {
         links.add_ip_route(Some((subnet.network.into(), subnet.prefix)), None, index, None)?;
     }

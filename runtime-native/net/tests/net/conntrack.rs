@@ -178,3 +178,26 @@ fn nearly_full_conntrack_table_of_an_overlay_is_reported() {
     );
     assert!(!tables.contains(&ConntrackTable::Node));
 }
+
+#[test]
+fn timeouts_are_raised_in_every_namespace_unless_someone_has_set_them() {
+    const SETTING: &str = "/proc/sys/net/netfilter/nf_conntrack_tcp";
+    let world = World::new();
+    let mut node = world.node(1);
+    node.host().create_overlay(overlay("user", 4097)).unwrap();
+    let sandbox = node.sandbox("task");
+    let network = Netns::open(&node.root().join("overlays/user")).unwrap();
+    let all = [node.netns.clone(), network, sandbox];
+    let read = format!("echo $(cat {SETTING}_timeout_established {SETTING}_timeout_close_wait)");
+    for netns in &all {
+        assert_eq!(shell(netns, &read), "2073600 3600");
+        let change =
+            format!("echo 900 >{SETTING}_timeout_established; echo 60 >{SETTING}_timeout_close_wait");
+        shell(netns, &change);
+    }
+    node.host = None;
+    node.open();
+    for netns in &all {
+        assert_eq!(shell(netns, &read), "900 3600");
+    }
+}
