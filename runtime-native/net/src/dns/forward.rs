@@ -1,6 +1,7 @@
 //! Forwards queries to upstream servers.
 
 use super::resolv_conf::ResolvConf;
+use super::sockets::Quota;
 use crate::kernel::netns::Netns;
 use hickory_proto::op::ResponseCode;
 use std::io;
@@ -9,20 +10,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 const PORT: u16 = 53;
-/// The maximum number of sockets to upstream servers.
-const MAX_SOCKETS: usize = 4096;
 const HEADER: usize = 12;
 
 /// The forwarder, which all sandboxes share.
 pub(crate) struct Forwarder {
     /// The node's namespace, in which the thread runs.
     host: Netns,
-    sockets: Arc<Semaphore>,
     rotation: AtomicUsize,
 }
 
@@ -30,21 +27,22 @@ impl Forwarder {
     pub(crate) fn new(host: Netns) -> Self {
         Self {
             host,
-            sockets: Arc::new(Semaphore::new(MAX_SOCKETS)),
             rotation: AtomicUsize::new(0),
         }
     }
 
     /// Asks the servers in their order until one answers. A server that fails or refuses is followed by the next at
-    /// once, and a silent one after the timeout; its late answer still counts. If all refuse, returns the first refusal.
-    /// `from` is the namespace from which the servers are asked; none: the node's.
+    /// once, and a silent one after the timeout; its late answer still counts while there are spare sockets. If all refuse,
+    /// returns the first refusal. `from` is the namespace from which the servers are asked; none: the node's.
     pub(crate) async fn query(
         &self,
         question: &[u8],
         conf: &ResolvConf,
         from: Option<&Netns>,
         over_tcp: bool,
+        quota: &Quota,
     ) -> Option<Vec<u8>> {
+        let mut permits = vec![quota.acquire().await?];
         let mut servers = conf.servers.clone();
         if conf.rotate && !servers.is_empty() {
             let by = self.rotation.fetch_add(1, Ordering::Relaxed) % servers.len();
@@ -55,13 +53,18 @@ impl Forwarder {
         let mut refusal = None;
         for _ in 0..conf.attempts {
             for server in servers.clone() {
-                let Ok(permit) = self.sockets.clone().acquire_owned().await else {
-                    return None;
-                };
+                if asked.len() == permits.len() {
+                    match quota.spare() {
+                        Some(permit) => permits.push(permit),
+                        None => {
+                            asked.shutdown().await;
+                            permits.truncate(1);
+                        }
+                    }
+                }
                 let socket = self.open(server, from, over_tcp);
                 let question = question.clone();
                 asked.spawn(async move {
-                    let _permit = permit;
                     let answer = match socket {
                         Ok(socket) => socket.ask(&question, SocketAddr::new(server, PORT)).await,
                         Err(error) => Err(error),

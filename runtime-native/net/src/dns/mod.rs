@@ -7,6 +7,7 @@ mod own_names;
 pub(crate) mod redirect;
 mod resolv_conf;
 mod server;
+mod sockets;
 
 pub(crate) use names::{Names, SandboxView, Upstream, VisibleNetwork};
 pub(crate) use own_names::ServiceAddresses;

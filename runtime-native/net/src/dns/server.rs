@@ -4,11 +4,14 @@ use super::answer::{Outcome, answer, failure};
 use super::forward::{Forwarder, read_message, write_message};
 use super::names::{NetworkNames, SandboxView, Tables, Upstream};
 use super::redirect::{self, ADDRESS};
+use super::sockets::{MAX_SOCKETS, Quota, SocketPool};
 use crate::kernel::netns::Netns;
 use crate::kernel::nft::Nft;
+use crate::kernel::socket_buffer;
 use crate::types::error::{Context, Error, Kind, Result};
 use std::collections::{HashMap, HashSet};
 use std::net::{TcpListener, UdpSocket};
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -20,8 +23,10 @@ use tokio::time::timeout;
 
 const QUEUE: usize = 256;
 const IDLE: Duration = Duration::from_secs(10);
-/// The maximum number of pending forwarded queries, and of TCP connections, per sandbox.
-const MAX_CONCURRENT: usize = 128;
+/// A sandbox's forwarded datagrams, including those that wait for a socket. Further ones fail at once.
+const MAX_QUERIES: usize = 4 * MAX_SOCKETS;
+/// Holds a burst of queries. The kernel's default has room for about 250.
+const RECEIVE_BUFFER: usize = 1 << 20;
 
 enum Command {
     Serve(String, DnsSockets),
@@ -41,6 +46,7 @@ impl DnsSockets {
         let bind = || {
             let (udp, tcp) = (UdpSocket::bind((ADDRESS, 0))?, TcpListener::bind((ADDRESS, 0))?);
             udp.set_nonblocking(true)?;
+            socket_buffer::enlarge_for_receiving(udp.as_fd(), RECEIVE_BUFFER)?;
             tcp.set_nonblocking(true)?;
             let ports = (udp.local_addr()?.port(), tcp.local_addr()?.port());
             Ok(Self { udp, tcp, ports })
@@ -60,6 +66,7 @@ pub(crate) struct Dns {
 struct Shared {
     tables: Arc<RwLock<Tables>>,
     forwarder: Forwarder,
+    pool: SocketPool,
     /// The host's resolv.conf, which is read for each forwarded query.
     resolv_conf: PathBuf,
     rotation: AtomicUsize,
@@ -73,6 +80,7 @@ impl Dns {
         let shared = Arc::new(Shared {
             tables: tables.clone(),
             forwarder: Forwarder::new(host.clone()),
+            pool: SocketPool::new(),
             resolv_conf,
             rotation: AtomicUsize::new(0),
         });
@@ -172,8 +180,13 @@ async fn run(mut commands: mpsc::Receiver<Command>, shared: Arc<Shared>) {
         match command {
             None => return,
             Some(Command::Serve(id, DnsSockets { udp, tcp, .. })) => {
-                let datagrams = tasks.spawn(serve_datagrams(udp, id.clone(), shared.clone()));
-                let streams = tasks.spawn(serve_streams(tcp, id.clone(), shared.clone()));
+                let resolver = Arc::new(Resolver {
+                    id: id.clone(),
+                    shared: shared.clone(),
+                    queries: shared.pool.quota(),
+                });
+                let datagrams = tasks.spawn(serve_datagrams(udp, resolver.clone()));
+                let streams = tasks.spawn(serve_streams(tcp, resolver));
                 sandboxes.insert(id, [datagrams, streams]);
             }
             Some(Command::Stop(ids, done)) => {
@@ -192,14 +205,22 @@ async fn run(mut commands: mpsc::Receiver<Command>, shared: Arc<Shared>) {
     }
 }
 
-impl Shared {
-    /// Returns what to do with a query from this sandbox, and who is asked if it is forwarded.
-    fn decide(&self, id: &str, question: &[u8], datagram: bool) -> (Outcome, Option<Upstream>) {
-        let tables = self.tables.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(view) = tables.views.get(id) else {
+/// The server as one sandbox sees it.
+struct Resolver {
+    id: String,
+    shared: Arc<Shared>,
+    /// The sockets to upstream servers.
+    queries: Quota,
+}
+
+impl Resolver {
+    /// Returns what to do with a query, and who is asked if it is forwarded.
+    fn decide(&self, question: &[u8], datagram: bool) -> (Outcome, Option<Upstream>) {
+        let tables = self.shared.tables.read().unwrap_or_else(PoisonError::into_inner);
+        let Some(view) = tables.views.get(&self.id) else {
             return (Outcome::Ignore, None);
         };
-        let rotation = self.rotation.fetch_add(1, Ordering::Relaxed);
+        let rotation = self.shared.rotation.fetch_add(1, Ordering::Relaxed);
         let outcome = answer(question, &tables, view, rotation, datagram);
         let upstream = match outcome {
             Outcome::Forward => view.upstream.clone(),
@@ -209,15 +230,19 @@ impl Shared {
     }
 
     async fn forward(&self, question: &[u8], upstream: Option<Upstream>, over_tcp: bool) -> Option<Vec<u8>> {
-        let (conf, from) = upstream.as_ref()?.resolve(&self.resolv_conf);
-        match self.forwarder.query(question, &conf, from, over_tcp).await {
+        let (conf, from) = upstream.as_ref()?.resolve(&self.shared.resolv_conf);
+        let forwarder = &self.shared.forwarder;
+        match forwarder
+            .query(question, &conf, from, over_tcp, &self.queries)
+            .await
+        {
             Some(answer) => Some(answer),
             None => failure(question),
         }
     }
 }
 
-async fn serve_datagrams(socket: UdpSocket, id: String, shared: Arc<Shared>) {
+async fn serve_datagrams(socket: UdpSocket, resolver: Arc<Resolver>) {
     let Ok(socket) = tokio::net::UdpSocket::from_std(socket).map(Arc::new) else {
         return;
     };
@@ -233,14 +258,14 @@ async fn serve_datagrams(socket: UdpSocket, id: String, shared: Arc<Shared>) {
             continue;
         };
         let question = &buffer[..n];
-        match shared.decide(&id, question, true) {
+        match resolver.decide(question, true) {
             (Outcome::Reply(reply), _) => {
                 let _ = socket.send_to(&reply, client).await;
             }
-            (Outcome::Forward, upstream) if waiting.len() < MAX_CONCURRENT => {
-                let (question, shared, socket) = (question.to_vec(), shared.clone(), socket.clone());
+            (Outcome::Forward, upstream) if waiting.len() < MAX_QUERIES => {
+                let (question, resolver, socket) = (question.to_vec(), resolver.clone(), socket.clone());
                 waiting.spawn(async move {
-                    if let Some(reply) = shared.forward(&question, upstream, false).await {
+                    if let Some(reply) = resolver.forward(&question, upstream, false).await {
                         let _ = socket.send_to(&reply, client).await;
                     }
                 });
@@ -255,26 +280,30 @@ async fn serve_datagrams(socket: UdpSocket, id: String, shared: Arc<Shared>) {
     }
 }
 
-async fn serve_streams(listener: TcpListener, id: String, shared: Arc<Shared>) {
+async fn serve_streams(listener: TcpListener, resolver: Arc<Resolver>) {
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
         return;
     };
-    let mut open = JoinSet::new();
+    let (mut open, connections) = (JoinSet::new(), resolver.shared.pool.quota());
     loop {
         let accepted = tokio::select! {
-            accepted = listener.accept(), if open.len() < MAX_CONCURRENT => accepted,
+            accepted = listener.accept() => accepted,
             Some(_) = open.join_next() => continue,
         };
         let Ok((mut stream, _)) = accepted else {
             tokio::time::sleep(Duration::from_millis(10)).await;
             continue;
         };
-        let (id, shared) = (id.clone(), shared.clone());
+        let Some(permit) = connections.acquire().await else {
+            continue;
+        };
+        let resolver = resolver.clone();
         open.spawn(async move {
+            let _permit = permit;
             while let Ok(Ok(question)) = timeout(IDLE, read_message(&mut stream)).await {
-                let reply = match shared.decide(&id, &question, false) {
+                let reply = match resolver.decide(&question, false) {
                     (Outcome::Reply(reply), _) => Some(reply),
-                    (Outcome::Forward, upstream) => shared.forward(&question, upstream, true).await,
+                    (Outcome::Forward, upstream) => resolver.forward(&question, upstream, true).await,
                     (Outcome::Ignore, _) => None,
                 };
                 let Some(reply) = reply else { return };

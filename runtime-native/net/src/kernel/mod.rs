@@ -9,5 +9,6 @@ pub(crate) mod netlink;
 pub mod netns;
 pub(crate) mod nft;
 pub(crate) mod sock_diag;
+pub(crate) mod socket_buffer;
 pub(crate) mod sysctl;
 pub(crate) mod underlay;

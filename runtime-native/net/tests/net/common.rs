@@ -430,3 +430,14 @@ pub fn echo_bulk(netns: &Netns, ip: Ipv4Addr, port: u16, bytes: usize) -> std::i
         Err(std::io::ErrorKind::InvalidData.into())
     }
 }
+
+/// Lets the process open as many files as its hard limit allows, like the engine.
+pub fn raise_file_limit() {
+    // SAFETY: the calls only read and write this structure.
+    unsafe {
+        let mut limit: libc::rlimit = std::mem::zeroed();
+        libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit);
+        limit.rlim_cur = limit.rlim_max;
+        libc::setrlimit(libc::RLIMIT_NOFILE, &limit);
+    }
+}

@@ -307,3 +307,78 @@ fn resolver_survives_malformed_queries() {
         (0..30).find_map(|_| resolve_within(Duration::from_secs(1), &bad, "good.", RecordType::A).ok());
     assert_eq!(addresses(&answer.unwrap()), [Ipv4Addr::new(172, 30, 1, 3)]);
 }
+
+/// A node whose resolv.conf has these lines, and containers on it.
+fn node_with_clients<const N: usize>(world: &World, resolv_conf: &str) -> (Node, [Netns; N]) {
+    raise_file_limit();
+    let node = world.node(1);
+    node.host().create_bridge(bridge("net-a", 1)).unwrap();
+    std::fs::write(node.resolv_conf(), resolv_conf).unwrap();
+    let clients = std::array::from_fn(|n| {
+        let id = format!("client{n}");
+        let netns = node.sandbox(&id);
+        let mut e = endpoint(&id, "net-a", "eth0", Ipv4Addr::new(172, 30, 1, 2 + n as u8));
+        e.dns_names = vec![id];
+        node.host().connect(e).unwrap();
+        netns
+    });
+    (node, clients)
+}
+
+/// Sends so many queries, and returns when the resolver has read them.
+fn send_queries(client: &Netns, name: &str, count: usize) -> UdpSocket {
+    let socket = client.run(|| UdpSocket::bind("127.0.0.1:0")).unwrap().unwrap();
+    socket.set_read_timeout(Some(WAIT)).unwrap();
+    socket.connect(RESOLVER).unwrap();
+    for n in 1..=count {
+        socket.send(&question(name, RecordType::A)).unwrap();
+        if n % 100 == 0 || n == count {
+            resolve(client, "client0.", RecordType::A);
+        }
+    }
+    socket
+}
+
+#[test]
+fn a_container_has_1024_pending_queries_and_does_not_starve_its_neighbours() {
+    let world = World::new();
+    let (node, [quiet, busy @ ..]) =
+        node_with_clients::<6>(&world, "nameserver 127.0.0.2\noptions timeout:30\n");
+    dns_server(&node.netns, [127, 0, 0, 2]);
+    let found = [Ipv4Addr::new(203, 0, 113, 2)];
+    // The server's socket may be full of the other queries.
+    let ask = |client| {
+        let once = |_| resolve_within(Duration::from_secs(2), client, "example.org.", RecordType::A).ok();
+        addresses(&(0..10).find_map(once).unwrap())
+    };
+    send_queries(&busy[0], "silent.example.org.", 1000);
+    assert_eq!(ask(&busy[0]), found);
+
+    send_queries(&busy[0], "silent.example.org.", 100);
+    let asked = std::time::Instant::now();
+    let late = resolve(&busy[0], "example.org.", RecordType::A);
+    assert_eq!(late.metadata.response_code, ResponseCode::ServFail);
+    assert!(asked.elapsed() >= Duration::from_secs(4), "it has waited");
+
+    for client in &busy[1..] {
+        send_queries(client, "silent.example.org.", 1100);
+    }
+    assert_eq!(ask(&quiet), found);
+}
+
+#[test]
+fn queries_for_a_dead_domain_do_not_hold_a_socket_for_each_attempt() {
+    let world = World::new();
+    let conf = "nameserver 127.0.0.2\noptions timeout:1 attempts:5\n";
+    let (node, [client]) = node_with_clients(&world, conf);
+    dns_server(&node.netns, [127, 0, 0, 2]);
+    let dead = send_queries(&client, "silent.example.org.", 600);
+    dead.set_nonblocking(true).unwrap();
+    let mut most = 0;
+    while dead.recv(&mut [0; 512]).is_err() {
+        let sockets = shell(&node.netns, "ss -Hun dst 127.0.0.2:53 | wc -l");
+        most = most.max(sockets.parse().unwrap());
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    assert!((1..900).contains(&most), "{most} sockets");
+}

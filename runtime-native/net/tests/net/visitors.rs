@@ -413,13 +413,7 @@ fn the_loopback_addresses_of_a_node_are_closed_to_its_neighbours() {
 
 #[test]
 fn new_udp_client_evicts_an_idle_one() {
-    // SAFETY: the calls only read and write this structure.
-    unsafe {
-        let mut limit: libc::rlimit = std::mem::zeroed();
-        libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit);
-        limit.rlim_cur = limit.rlim_max;
-        libc::setrlimit(libc::RLIMIT_NOFILE, &limit);
-    }
+    raise_file_limit();
     let cluster = Cluster::new();
     let task = cluster.task(10, false);
     let door = (outer(2), HOST + FOUR).into();
