@@ -6,11 +6,11 @@ import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { EngineClient } from "@creel/worker";
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
 import type { ProxyMetrics } from "../proxy/responses.ts";
-import { readCounters } from "../usage/counters.ts";
+import { readConnections, readCounters } from "../usage/counters.ts";
 import { addClusterMetrics } from "./cluster.ts";
 import { addRouteMetrics } from "./routes.ts";
 import { Scrape } from "./scrape.ts";
-import { SlotMetrics } from "./slots.ts";
+import { addConnectionMetrics, SlotMetrics } from "./slots.ts";
 import { addUsageMetrics } from "./usage.ts";
 
 const SCRAPE_MS = 5_000;
@@ -99,6 +99,7 @@ export class Metrics implements MetricsBackend {
     // still serve the other metrics while the engine is unavailable
     const tasks = await readCounters(engine.containers, false).catch(() => []);
     addUsageMetrics(scrape, tasks, hostname(), dataRoot);
+    addConnectionMetrics(scrape, tasks, await readConnections(engine.containers, tasks), hostname());
     const proxy = await this.#sources.proxy();
     addRouteMetrics(scrape, proxy.routes);
     this.#slots.add(scrape, tasks, proxy.tasks, hostname());

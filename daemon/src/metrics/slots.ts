@@ -2,7 +2,7 @@ import { LATENCY_BOUNDS, type ResponseMetrics } from "@creel/shared/api/http-rou
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { addResponses, countsOf, responsesSince } from "../proxy/responses.ts";
 import type { ContainerCounters } from "../usage/counters.ts";
-import type { Scrape } from "./scrape.ts";
+import type { Sample, Scrape } from "./scrape.ts";
 import { slotLabels } from "./usage.ts";
 
 interface Slot {
@@ -57,4 +57,24 @@ export class SlotMetrics {
       all.map(({ labels, total }) => ({ labels, counts: total.Latencies, sum: total.LatencySeconds })),
     );
   }
+}
+
+/** Adds the open connections of this node's replicas, with one series for each slot. `connections` has them by container id. */
+export function addConnectionMetrics(
+  scrape: Scrape,
+  tasks: Pick<ContainerCounters, "id" | "labels">[],
+  connections: Map<string, number>,
+  node: string,
+): void {
+  const servers = tasks.filter(({ id }) => connections.has(id));
+  const slots = [...Map.groupBy(servers, (task) => slotLabels(task, node).task).values()];
+  const sampleOf = (slot: (typeof slots)[number]): Sample => [
+    { ...slotLabels(slot[0], node), node },
+    slot.reduce((sum, { id }) => sum + (connections.get(id) ?? 0), 0),
+  ];
+  scrape.gauge(
+    "creel_task_open_connections",
+    "TCP connections that clients have open to a replica",
+    slots.map(sampleOf),
+  );
 }

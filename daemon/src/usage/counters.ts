@@ -30,20 +30,40 @@ export interface ContainerCounters {
 }
 
 /** The calls of the engine that measuring needs. */
-export type CountingEngine = Pick<EngineClient["containers"], "list" | "stats">;
+export type CountingEngine = Pick<EngineClient["containers"], "list" | "stats" | "connections">;
 
 /** Reads the counters of the running tasks, or of `all` running containers. */
 export async function readCounters(engine: CountingEngine, all: boolean): Promise<ContainerCounters[]> {
   const limit = { timeoutMs: ENGINE_TIMEOUT_MS };
   const { containers } = await engine.list({ all: false, labels: all ? {} : { [TASK_LABEL]: "" } }, limit);
+  return await readEach(containers, async (container) => {
+    const stats = await engine.stats({ id: container.id }, limit);
+    return stats.running ? [countersOf(container, stats)] : [];
+  });
+}
+
+/** The open connections of those containers that have a server, by id. It costs more than the counters, so call it only on demand. */
+export async function readConnections(
+  engine: CountingEngine,
+  containers: { id: string }[],
+): Promise<Map<string, number>> {
+  const counts = readEach(containers, async ({ id }): Promise<[string, number][]> => {
+    const { open } = await engine.connections({ id }, { timeoutMs: ENGINE_TIMEOUT_MS });
+    return open === undefined ? [] : [[id, open]];
+  });
+  // the other measurements are useful without these
+  return new Map(await counts.catch(() => []));
+}
+
+/** Calls the engine for a few containers at a time, and gives up if it hangs. */
+async function readEach<C, T>(containers: C[], call: (container: C) => Promise<T[]>): Promise<T[]> {
   const semaphore = new Semaphore(MAX_CONCURRENT);
   const hung = new AbortController();
-  const read = async (container: Container) => {
+  const read = async (container: C): Promise<T[]> => {
     try {
-      const stats = await semaphore.run(() => engine.stats({ id: container.id }, limit), hung.signal);
-      return stats.running ? [countersOf(container, stats)] : [];
+      return await semaphore.run(() => call(container), hung.signal);
     } catch (error) {
-      // other errors mean that the container has just exited
+      // other errors mean that the container has just exited, or that its runtime hides its sockets
       if (isCreelError(error, "timeout") || isCreelError(error, "engine_unresponsive")) hung.abort(error);
       hung.signal.throwIfAborted();
       return [];

@@ -16,6 +16,7 @@ import {
   type ContainerCounters,
   type CountingEngine,
   type MachineCounters,
+  readConnections,
   readCounters,
   readMachine,
 } from "./counters.ts";
@@ -49,6 +50,8 @@ interface Reading {
   responses: Map<string, ResponseMetrics>;
   /** The rates since the reading before; undefined if that was too long ago. */
   usage: CurrentUsage | undefined;
+  /** By container id. Not read for the history. */
+  connections?: Map<string, number>;
 }
 
 /** Samples the resource usage of this node's tasks, on a manager's request and periodically for the history. */
@@ -82,7 +85,7 @@ export class UsageMeter {
 
   /** The usage in the last seconds, of the tasks or of `all` containers. */
   current(all: boolean): Promise<CurrentUsage> {
-    const { clock } = this.#options;
+    const { clock, engine } = this.#options;
     return this.#semaphore.run(async () => {
       if (all) this.#allUntil = clock.now() + MAX_SPAN_MS;
       let reading = await this.#read(all);
@@ -91,7 +94,14 @@ export class UsageMeter {
         reading = await this.#measure(all, true);
       }
       const { usage } = reading;
-      return all ? usage : { ...usage, containers: usage.containers.filter(({ taskId }) => taskId !== "") };
+      const tasks = usage.containers.filter(({ taskId }) => taskId !== "");
+      reading.connections ??= await readConnections(engine, tasks);
+      const { connections } = reading;
+      const containers = (all ? usage.containers : tasks).map((each) => ({
+        ...each,
+        connections: connections.get(each.id),
+      }));
+      return { ...usage, containers };
     });
   }
 

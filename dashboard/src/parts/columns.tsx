@@ -1,6 +1,6 @@
 // Columns that several tables share.
 import type { Usage } from "@creel/shared/api/usage";
-import { hasRequests, requestTexts } from "@creel/shared/overview";
+import { hasConnections, hasRequests, requestTexts } from "@creel/shared/overview";
 import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { bytes, count, cpu, rate } from "../format.ts";
@@ -57,6 +57,18 @@ export function usageColumns<T>(usageOf: (item: T) => Usage | undefined): Column
     column("CPU", (usage) => usage.CPU, cpu, "narrow"),
     column("Memory", (usage) => usage.Memory, bytes, "narrow"),
     column("Network", (usage) => usage.NetworkIn + usage.NetworkOut, rate, "minor"),
+  ];
+}
+
+/** None unless one of the items has a server. */
+export function connectionColumns<T>(items: T[], usageOf: (item: T) => Usage | undefined): Column<T>[] {
+  if (!items.map(usageOf).some(hasConnections)) return [];
+  const cell = (item: T) => {
+    const open = usageOf(item)?.Connections;
+    return open === undefined ? NONE : count(open);
+  };
+  return [
+    { title: "Connections", class: "number minor", cell, by: (item) => usageOf(item)?.Connections ?? -1 },
   ];
 }
 

@@ -6,6 +6,7 @@ import { cluster } from "../cluster.ts";
 import { bytes, cpu, rate } from "../format.ts";
 import { Card, Empty, Facts, filterBySearch, Page, Search, Time } from "../parts/basics.tsx";
 import {
+  connectionColumns,
   NodeLink,
   nameColumn,
   requestColumns,
@@ -62,6 +63,7 @@ export function TasksView() {
 export function TaskTable({ tasks, rows }: { tasks: TaskSummary[]; rows?: number }) {
   const columns = [
     ...COLUMNS,
+    ...connectionColumns(tasks, ({ ID }) => cluster.taskUsage.get(ID)),
     ...requestColumns(tasks, ({ ID }) => cluster.taskUsage.get(ID)),
     ...(tasks.some((task) => task.Error) ? [ERROR] : []),
   ];
@@ -100,6 +102,7 @@ export function TaskView({ id }: { id: string }) {
               ["Memory", usage && bytes(usage.Memory)],
               ["Network", usage && `${rate(usage.NetworkIn)} in, ${rate(usage.NetworkOut)} out`],
               ["Disk", usage && `${rate(usage.DiskRead)} read, ${rate(usage.DiskWrite)} written`],
+              ["Connections", usage?.Connections?.toString()],
               ["Requests", requests.rate && `${requests.rate}/s`],
               ["Errors", requests.errors],
               ["Latency", requests.latency],

@@ -23,6 +23,7 @@ pub use inspect::client_activity::{ClientActivity, client_activity, has_servers}
 pub use inspect::conntrack_usage::ConntrackTable;
 pub use inspect::host_listeners::{HostListener, host_listeners};
 pub use inspect::listening_ports::{TcpListeners, listeners_of_processes, listening_ports};
+pub use inspect::open_connections::open_connections;
 pub use kernel::host_routes::IpRoute;
 pub use kernel::sysctl::has_ipv6;
 pub use kernel::{link, netns};

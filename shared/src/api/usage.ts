@@ -18,6 +18,8 @@ export interface Usage extends Partial<RequestUsage> {
   NetworkOut: number;
   DiskRead: number;
   DiskWrite: number;
+  /** The TCP connections that clients have open. Absent unless a task listens on a port, outside the node's own network. */
+  Connections?: number;
 }
 
 /** A running container on any node. */
@@ -34,7 +36,7 @@ export interface ContainerUsage extends Usage {
   MemoryLimit: number;
   PIDs: number;
   /** Bytes since the container's start, and requests since the proxy began to route to it. */
-  Totals: Omit<Usage, "CPU" | "Memory">;
+  Totals: Omit<Usage, "CPU" | "Memory" | "Connections">;
 }
 
 /** CPU and memory usage of a whole machine; network and disk traffic of its tasks. */
@@ -58,7 +60,7 @@ export interface ClusterStats {
 }
 
 /** The metrics that the usage history records. */
-export interface PlottedUsage extends Omit<Usage, keyof RequestUsage>, RequestUsage {}
+export interface PlottedUsage extends Omit<Usage, keyof RequestUsage | "Connections">, RequestUsage {}
 
 /** The inputs of an autoscaling rule, summed over a service's replicas. */
 export interface PlottedLoad {

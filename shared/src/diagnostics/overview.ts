@@ -71,12 +71,20 @@ export function addUsage(a: Usage | undefined, b: Usage): Usage {
     NetworkOut: (a?.NetworkOut ?? 0) + b.NetworkOut,
     DiskRead: (a?.DiskRead ?? 0) + b.DiskRead,
     DiskWrite: (a?.DiskWrite ?? 0) + b.DiskWrite,
+    ...((hasConnections(a) || hasConnections(b)) && {
+      Connections: (a?.Connections ?? 0) + (b.Connections ?? 0),
+    }),
     ...((hasRequests(a) || hasRequests(b)) && {
       Requests: (a?.Requests ?? 0) + (b.Requests ?? 0),
       Errors: (a?.Errors ?? 0) + (b.Errors ?? 0),
       RequestSeconds: (a?.RequestSeconds ?? 0) + (b.RequestSeconds ?? 0),
     }),
   };
+}
+
+/** Whether the task, or one of the tasks, has a server whose connections are counted. */
+export function hasConnections(usage: Usage | undefined): boolean {
+  return usage?.Connections !== undefined;
 }
 
 /** Whether the proxy has ever sent a request to the task, or to one of the tasks. */

@@ -48,6 +48,8 @@ export type WhyCode =
   | "no-task"
   | "site-failing"
   | "requests"
+  | "connections"
+  | "uneven"
   | "dns"
   | "certificate"
   | "loop-failed"

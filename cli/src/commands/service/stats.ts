@@ -1,5 +1,5 @@
 import type { ContainerUsage, Usage } from "@creel/shared/api/usage";
-import { addUsage, hasRequests, requestTexts } from "@creel/shared/overview";
+import { addUsage, hasConnections, hasRequests, requestTexts } from "@creel/shared/overview";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -61,7 +61,13 @@ export async function showServiceStats(context: Context, names: string[], o: Opt
 function view(o: Options, rows: Row[]): ListView<Row> {
   const sum = ({ containers }: Row) => containers.reduce(addUsage, ZERO_USAGE);
   const rates = (a: number, b: number) => `${humanSize(a)}/s / ${humanSize(b)}/s`;
-  const names = [...Object.keys(ZERO_USAGE), "Requests", "Errors", "RequestSeconds"] as (keyof Usage)[];
+  const names = [
+    ...Object.keys(ZERO_USAGE),
+    "Requests",
+    "Errors",
+    "RequestSeconds",
+    "Connections",
+  ] as (keyof Usage)[];
   const numbers = names.map((name) => [name, (row: Row) => sum(row)[name] ?? 0]);
   const requestColumns = rows.map(sum).some(hasRequests) ? ["RequestRate", "ErrorPerc", "Latency"] : [];
   return {
@@ -75,6 +81,7 @@ function view(o: Options, rows: Row[]): ListView<Row> {
       MemUsage: (row) => binarySize(sum(row).Memory),
       NetRate: (row) => rates(sum(row).NetworkIn, sum(row).NetworkOut),
       DiskRate: (row) => rates(sum(row).DiskRead, sum(row).DiskWrite),
+      Conns: (row) => sum(row).Connections ?? "-",
       RequestRate: (row) => requestTexts(sum(row)).rate ?? "-",
       ErrorPerc: (row) => requestTexts(sum(row)).errors ?? "-",
       Latency: (row) => requestTexts(sum(row)).latency ?? "-",
@@ -94,6 +101,7 @@ function view(o: Options, rows: Row[]): ListView<Row> {
       "MemUsage",
       "NetRate",
       "DiskRate",
+      ...(rows.map(sum).some(hasConnections) ? ["Conns"] : []),
       ...requestColumns,
     ],
   };

@@ -1,5 +1,5 @@
 import type { Usage } from "@creel/shared/api/usage";
-import { hasRequests, type Overview, requestTexts } from "@creel/shared/overview";
+import { hasConnections, hasRequests, type Overview, requestTexts } from "@creel/shared/overview";
 import { binarySize, humanSize } from "../../output/format.ts";
 
 export const KINDS = ["node", "service", "task"] as const;
@@ -111,6 +111,11 @@ export interface UsageColumn {
 
 /** A narrow terminal loses the last ones. Those of requests appear once a task has had one. */
 export function usageColumns({ taskUsage }: Overview): UsageColumn[] {
+  const connections: UsageColumn = {
+    heading: "CONNS",
+    width: 6,
+    cell: (usage) => usage.Connections?.toString(),
+  };
   const requests: UsageColumn[] = [
     { heading: "REQ/s", width: 6, cell: (usage) => requestTexts(usage).rate },
     { heading: "ERRORS", width: 6, cell: (usage) => requestTexts(usage).errors },
@@ -121,6 +126,7 @@ export function usageColumns({ taskUsage }: Overview): UsageColumn[] {
     { heading: "MEMORY", width: 8, cell: ({ Memory }) => binarySize(Memory) },
     ...(taskUsage.values().some(hasRequests) ? requests : []),
     { heading: "NET/s", width: 6, cell: ({ NetworkIn, NetworkOut }) => humanSize(NetworkIn + NetworkOut) },
+    ...(taskUsage.values().some(hasConnections) ? [connections] : []),
     { heading: "DISK/s", width: 6, cell: ({ DiskRead, DiskWrite }) => humanSize(DiskRead + DiskWrite) },
   ];
 }

@@ -125,8 +125,20 @@ function columnsOf<Name extends string>(
 }
 
 /** A container's usage, rounded so that an idle container's values stay constant. */
-export function usageOf({ cpu = 0, memory = 0, rate, requestRate }: Partial<ContainerSample>): Usage {
-  return { CPU: Math.round(cpu * 1e4) / 1e4, Memory: memory, ...trafficOf(rate), ...requestsOf(requestRate) };
+export function usageOf({
+  cpu = 0,
+  memory = 0,
+  rate,
+  requestRate,
+  connections,
+}: Partial<ContainerSample>): Usage {
+  return {
+    CPU: Math.round(cpu * 1e4) / 1e4,
+    Memory: memory,
+    ...trafficOf(rate),
+    ...requestsOf(requestRate),
+    ...(connections !== undefined && { Connections: connections }),
+  };
 }
 
 function requestsOf(counts: RequestCounts | undefined): RequestUsage | undefined {

@@ -2,17 +2,19 @@
 import { type Clock, type Why, type WhyCause, withTimeout } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ClusterStats, ContainerUsage } from "@creel/shared/api/usage";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { requestTexts } from "@creel/shared/overview";
 import { policyOf } from "@creel/shared/policy";
-import type { StoreView } from "../../state/store/mod.ts";
+import { isWanted, type StoreView } from "../../state/store/mod.ts";
 import { newCause } from "../causes/format.ts";
+import { connectionCauses } from "./connections.ts";
 
 /** `why` is used during outages, so it does not wait long for nodes. */
 const TIMEOUT_MS = 3_000;
 /** Those with the most errors are listed. */
 const MAX_REPLICAS = 10;
 
-/** Adds a line for each replica of the service, or for the task, that has had requests. */
+/** Adds the requests and the open connections of the service's replicas, or of the task. */
 export async function withReplicaLoad(
   why: Why,
   view: StoreView,
@@ -20,7 +22,13 @@ export async function withReplicaLoad(
   clock: Clock,
 ): Promise<Why> {
   const service = view.service(why.kind === "task" ? (view.record(why.id)?.serviceId ?? "") : why.id);
-  if (!service || policyOf(service.spec).routes.length === 0) return why;
+  if (!service) return why;
+  const policy = policyOf(service.spec);
+  const running = view
+    .recordsOfService(service.id)
+    .filter((task) => isWanted(task) && task.state === TaskState.TASK_STATE_RUNNING);
+  // measuring takes a second, and a single replica has none to be compared with
+  if (policy.routes.length === 0 && running.length < 2) return why;
   // the stored causes explain a node that does not respond
   const measured = await withTimeout(clock, TIMEOUT_MS, "the nodes", stats(service.id)).catch(
     () => undefined,
@@ -28,7 +36,13 @@ export async function withReplicaLoad(
   const replicas = (measured?.Containers ?? []).filter(
     ({ TaskID }) => why.kind !== "task" || TaskID === why.id,
   );
-  return { ...why, causes: [...why.causes, ...requestCauses(replicas)] };
+  const ids = new Set(running.length < 2 ? [] : running.map(({ id }) => id));
+  const balanced = replicas.filter(({ TaskID = "" }) => ids.has(TaskID));
+  const shouldBeEven = policy.balance === "round-robin" && !policy.members;
+  return {
+    ...why,
+    causes: [...why.causes, ...connectionCauses(balanced, shouldBeEven), ...requestCauses(replicas)],
+  };
 }
 
 function requestCauses(replicas: ContainerUsage[]): WhyCause[] {

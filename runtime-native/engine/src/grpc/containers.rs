@@ -150,6 +150,10 @@ impl containers_server::Containers for Service<Containers> {
         Ok(Response::new(self.0.listening(&request.into_inner().id).await?))
     }
 
+    async fn connections(&self, request: Request<proto::ContainerRef>) -> Reply<proto::ContainerConnections> {
+        Ok(Response::new(self.0.connections(&request.into_inner().id).await?))
+    }
+
     async fn listeners(&self, request: Request<proto::ContainerRef>) -> Reply<proto::ContainerListeners> {
         Ok(Response::new(self.0.listeners(&request.into_inner().id).await?))
     }

@@ -16,7 +16,7 @@ pub(crate) const LISTEN: u32 = 1 << 10;
 pub(crate) const UNCONNECTED: u32 = 1 << 7;
 
 /// The state of TCP connections that neither side has closed.
-const ESTABLISHED: u32 = 1 << 1;
+pub(crate) const ESTABLISHED: u32 = 1 << 1;
 /// Only the peer has closed its side.
 const CLOSE_WAIT: u32 = 1 << 8;
 /// This side has closed, and the peer has not acknowledged that: FIN_WAIT1, LAST_ACK and CLOSING.

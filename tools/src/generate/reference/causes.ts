@@ -50,6 +50,9 @@ export const CAUSES: Record<WhyCode | "endpoint" | "endpoint-closed", string> = 
   "no-task": "the route's service has no ready task",
   "site-failing": "the site returns errors",
   requests: "the requests, errors and latency of a replica",
+  connections: "the open connections of the replicas",
+  uneven:
+    "some replicas have far more connections than others: see [long-lived connections](../networking/grpc.md)",
   dns: "what the host name resolves to",
   certificate: "the state of the host's certificate",
   "loop-failed":

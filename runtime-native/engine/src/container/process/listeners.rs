@@ -4,14 +4,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use creel_net::{TcpListeners, listeners_of_processes};
+use creel_net::netns::Netns;
+use creel_net::{TcpListeners, listeners_of_processes, open_connections};
 use tokio::sync::mpsc;
 
 use crate::blocking::blocking;
 use crate::container::{Container, Containers};
 use crate::error::{EngineError, Result};
 use crate::network::net_error;
-use crate::proto::{ContainerListeners, ContainerRef};
+use crate::proto::{ContainerConnections, ContainerListeners, ContainerRef};
 use crate::spawn::spawn;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -28,6 +29,15 @@ impl Containers {
             open: found.open.into_iter().map(u32::from).collect(),
             loopback: found.loopback.into_iter().map(u32::from).collect(),
         })
+    }
+
+    /// The connections that clients have open to a running container.
+    pub async fn connections(&self, reference: &str) -> Result<ContainerConnections> {
+        let container = self.index.find(reference)?;
+        let path = format!("/proc/{}/ns/net", self.observable_pid(&container)?);
+        let count = move || Netns::open(path.as_ref()).and_then(|netns| open_connections(&netns));
+        let open = blocking(move || count().map_err(net_error)).await?;
+        Ok(ContainerConnections { open })
     }
 
     /// Names each running container with this label once, and again whenever its listeners change.
