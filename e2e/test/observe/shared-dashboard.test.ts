@@ -247,7 +247,7 @@ describe("the dashboard's shared address", function () {
     await devices.dev.page.goto(`${ORIGIN}/#/services/other/logs`);
     await devices.dev.page
       .getByRole("log")
-      .getByText(/a deployer may not/)
+      .getByText(/the deployer dev may not look into/)
       .waitFor();
     assert.equal((await sendAs("dev", "/api/plan", { Kind: "drain", ID: "node2" })).status, 403);
     assert.equal((await sendAs("ada", "/api/plan", { Kind: "drain", ID: "node2" })).status, 200);
