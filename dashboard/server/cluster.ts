@@ -25,6 +25,11 @@ export interface Cluster {
   saveLogin(login: WithMeta<DashboardLogin>): Promise<void>;
   /** Opens a connection to the REST API, which treats its requests as those of the user. `from` is the client's address. */
   connect(user: User, from: string): Duplex;
-  /** Adds an entry about a login to the audit log. */
-  audit(action: "register" | "login" | "logout", login: DashboardLogin, from: string): void;
+  /** Adds an entry about a login to the audit log. A refused attempt has its `refusal`, and may name no known login. */
+  audit(
+    action: "register" | "login" | "logout",
+    login: DashboardLogin | undefined,
+    from: string,
+    refusal?: string,
+  ): void;
 }

@@ -27,6 +27,7 @@ export function listenerOf(
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
     serve(request, response).catch((error: Error) => {
       if (response.headersSent) response.end(`${JSON.stringify({ message: error.message })}\n`);
+      else if (request.headers.accept?.startsWith("text/html")) sendErrorPage(response, error);
       else sendJson(response, statusOf(error), { message: error.message });
     });
   };
@@ -91,6 +92,23 @@ export async function readJson(request: IncomingMessage, maxLength = MAX_BODY): 
 
 export function sendJson(response: ServerResponse, status: number, value: unknown): void {
   response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(value));
+}
+
+/** For a browser that opens a page. It loads no other file, since the rate limit would reject that too. */
+function sendErrorPage(response: ServerResponse, error: Error): void {
+  const text = error.message.replace(/[<&]/g, (sign) => `&#${sign.charCodeAt(0)};`);
+  if (response.hasHeader("retry-after"))
+    response.setHeader("refresh", `${response.getHeader("retry-after")}`);
+  response.setHeader(
+    "content-security-policy",
+    "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'",
+  );
+  response.writeHead(statusOf(error), { "content-type": "text/html; charset=utf-8" }).end(
+    `<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>Creel</title>
+<style>:root { color-scheme: light dark; font-family: system-ui; text-align: center; margin: 18vh 20px }
+p::first-letter { text-transform: uppercase }</style>
+<main><h1>This page is not available</h1><p>${text}</p></main>`,
+  );
 }
 
 /** Streams NDJSON with backpressure. */

@@ -32,26 +32,48 @@ interface Attempt {
   body: { Link?: unknown; Response?: unknown };
 }
 
+type LoginRoute = (attempt: Attempt) => Promise<{ json?: object; cookie?: string }>;
+
 /** The requests that need no login. */
-export const LOGIN_ROUTES = new Map<
-  string,
-  (attempt: Attempt) => Promise<{ json?: object; cookie?: string }>
->([
-  ["POST /api/register/options", registrationOptions],
-  ["POST /api/register", register],
+export const LOGIN_ROUTES = new Map<string, LoginRoute>([
+  ["POST /api/register/options", withRefusalsAudited("register", registrationOptions)],
+  ["POST /api/register", withRefusalsAudited("register", register)],
   ["POST /api/login/options", loginOptions],
-  ["POST /api/login", logIn],
+  ["POST /api/login", withRefusalsAudited("login", logIn)],
 ]);
+
+function withRefusalsAudited(action: "register" | "login", route: LoginRoute): LoginRoute {
+  return (attempt) =>
+    route(attempt).catch((error: unknown) => {
+      // the rest of the message is advice, or quotes the client's input
+      if (error instanceof HttpError)
+        attempt.cluster.audit(action, claimedLogin(attempt), attempt.from, error.message.split(":", 1)[0]);
+      throw error;
+    });
+}
+
+/** The login that the link or passkey names, before either is verified. */
+function claimedLogin({ view, body: { Link, Response } }: Attempt): Principal["login"] | undefined {
+  const logins = view.of(DASHBOARD_LOGINS);
+  if (typeof Link === "string") return logins.get(Link.split(".", 1)[0]!);
+  return logins.list().find(({ passkey }) => passkey && passkey.credentialId === Object(Response).id);
+}
 
 async function registrationOptions(attempt: Attempt) {
   const { user } = invited(attempt);
+  const logins = attempt.view.of(DASHBOARD_LOGINS).list();
+  const working = logins.flatMap(({ fingerprint, passkey }) =>
+    passkey && fingerprint === user.fingerprint ? { id: passkey.credentialId } : [],
+  );
   const json = await generateRegistrationOptions({
     ...challengeFor(attempt),
     rpName: "Creel",
     userName: user.name,
     userDisplayName: user.name,
-    // the same for all links of a user, so that a device replaces its earlier passkey
+    // the same for all links of a user, so that a device replaces a passkey that has ended
     userID: new Uint8Array(createHash("sha256").update(user.name).digest()),
+    // a device would delete its working passkey before the managers have stored the new one
+    excludeCredentials: working,
     authenticatorSelection: { residentKey: "required", userVerification: "required" },
     supportedAlgorithmIDs: ALGORITHMS,
   });
@@ -84,8 +106,7 @@ async function loginOptions(attempt: Attempt) {
 async function logIn(attempt: Attempt) {
   const { cluster, view, from } = attempt;
   const response: AuthenticationResponseJSON = Object(attempt.body.Response);
-  const logins = view.of(DASHBOARD_LOGINS).list();
-  const login = logins.find(({ passkey }) => passkey && passkey.credentialId === response.id);
+  const login = claimedLogin({ ...attempt, body: { Response: response } });
   if (!login?.passkey || !userOfLogin(view, login, cluster.clock.now()))
     throw new HttpError(403, UNKNOWN_PASSKEY);
   const { passkey } = login;

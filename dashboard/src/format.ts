@@ -1,20 +1,24 @@
 import { cluster } from "./cluster.ts";
 
-function scaled(value: number, base: number, units: string[]): string {
-  const power = Math.max(0, Math.min(Math.floor(Math.log(value) / Math.log(base)), units.length - 1));
+/** The unit is the one that suits `largest`, so that all values of an axis can share it. */
+function scaled(value: number, largest: number, base: number, units: string[]): string {
+  const power = Math.max(0, Math.min(Math.floor(Math.log(largest) / Math.log(base)), units.length - 1));
   const shown = value / base ** power;
   return `${shown >= 100 ? Math.round(shown) : Number(shown.toPrecision(3))} ${units[power]}`;
 }
 
-export const bytes = (value: number) => scaled(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
-export const rate = (value: number) => scaled(Math.round(value), 1000, ["B/s", "kB/s", "MB/s", "GB/s"]);
+export const bytes = (value: number, largest = value) =>
+  scaled(value, largest, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
+export const rate = (value: number, largest = value) =>
+  scaled(Math.round(value), Math.round(largest), 1000, ["B/s", "kB/s", "MB/s", "GB/s"]);
 export const perSecond = (value: number) => `${Number(value.toPrecision(3)).toLocaleString("en")}/s`;
-export const latency = (seconds: number) => scaled(seconds * 1000, 1000, ["ms", "s"]);
+export const latency = (seconds: number, largest = seconds) =>
+  scaled(seconds * 1000, largest * 1000, 1000, ["ms", "s"]);
 export const count = (value: number) => value.toLocaleString("en");
 
 /** 100 % is one core. */
-export function cpu(cores: number): string {
-  if (cores >= 2) return `${count(Number(cores.toPrecision(3)))} cores`;
+export function cpu(cores: number, largest = cores): string {
+  if (largest >= 2) return plural(Number(cores.toPrecision(3)), "core");
   return `${count(Number((cores * 100).toFixed(cores < 0.01 ? 2 : cores < 1 ? 1 : 0)))} %`;
 }
 
@@ -60,9 +64,22 @@ export function moment(time: number, withSeconds = true): string {
   return isToday ? timeOfDay(time, withSeconds) : `${day(time)}, ${timeOfDay(time, false)}`;
 }
 
+/** "2027-03-02 14:05:30", in the browser's time zone. */
+export function dateTime(time: string, withSeconds = true): string {
+  return `${new Date(time).toLocaleDateString("sv")} ${timeOfDay(time, withSeconds)}`;
+}
+
+/** Converts the times in a text of the managers, which are in UTC, to the browser's time zone. */
+export function withLocalTimes(text: string): string {
+  return text.replace(
+    /(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d)?(?:\.\d+)?(?:Z| UTC)/g,
+    (_, date, minute, seconds = "") => dateTime(`${date}T${minute}${seconds}Z`, seconds !== ""),
+  );
+}
+
 export function sentence(text: string): string {
   // names keep their case
-  return text.replace(
+  return withLocalTimes(text).replace(
     /^(the|one|job|no|a|deployment) /,
     (word) => word.charAt(0).toUpperCase() + word.slice(1),
   );
@@ -72,5 +89,5 @@ export function sentence(text: string): string {
 export const HIDDEN = "<hidden>";
 
 export function explained(text: string): string {
-  return text === HIDDEN ? "Your role does not allow you to read this." : text;
+  return text === HIDDEN ? "Your role does not allow you to read this." : withLocalTimes(text);
 }

@@ -133,7 +133,8 @@ describe("the dashboard's shared address", () => {
         api.emit("connection", far);
         return near;
       },
-      audit: (action, { user }, from) => void audited.push(`${action} ${user} ${from}`),
+      audit: (action, login, from, refusal) =>
+        void audited.push(`${action} ${login?.user} ${from}${refusal ? `: ${refusal}` : ""}`),
     };
     managers = [new SharedAddress(cluster), new SharedAddress(cluster)];
     for (const { server } of managers) await once(server.listen(0, "127.0.0.1"), "listening");
@@ -220,6 +221,25 @@ describe("the dashboard's shared address", () => {
     const other = Object.assign(new Authenticator(), { id: passkey.id });
     assert.equal((await logIn(other.get(await challenge()))).status, 403);
     assert.equal(state.view, registered);
+  });
+
+  it("records refused links and passkeys in the audit log", async () => {
+    await register();
+    await send("/api/register/options", { Link: LINK });
+    await logIn(passkey.get(await challenge(), { isUnverified: true }));
+    await logIn(new Authenticator().get(await challenge()));
+    assert.deepEqual(audited.slice(1), [
+      "register ana 10.0.0.1: this link has expired or was used already",
+      "login ana 10.0.0.1: the passkey could not be verified",
+      "login undefined 10.0.0.1: this passkey is unknown or was revoked",
+    ]);
+  });
+
+  it("shows a browser that is over the rate limit a page, which reloads itself", async () => {
+    for (let i = 0; i < 40; i++) await send("/icon.svg");
+    const page = await send("/login", undefined, { accept: "text/html,*/*" });
+    assert.deepEqual([page.status, page.headers.get("refresh")], [429, "10"]);
+    assert.match(await page.text(), /^<!doctype html>.*<p>too many requests/s);
   });
 
   it("refuses requests from other origins, and those that bypass the proxy", async () => {

@@ -55,16 +55,16 @@ export async function serveDashboard(
     latestView: () => manager.linearizableView(),
     saveLogin: async (login) =>
       void (await cluster.control(write([DASHBOARD_LOGINS.put(login, login.meta.version)]))),
-    audit: (action, { id, user }, from) =>
-      audit.add("cluster", {
+    audit: (action, login, from, refusal) =>
+      audit.add(refusal ? "refused" : "cluster", {
         Time: new Date(clock.now()).toISOString(),
-        User: user,
+        User: login?.user ?? "unknown",
         Via: "dashboard",
         From: from,
         Node: context.hostname(),
         Action: `dashboard ${action}`,
-        Object: id,
-        Result: "ok",
+        Object: login?.id ?? "",
+        ...(refusal ? { Result: "refused", Detail: refusal } : { Result: "ok" }),
       }),
   });
   const { server } = address;

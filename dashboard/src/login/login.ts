@@ -3,21 +3,49 @@ import { browserSupportsWebAuthn, startAuthentication, startRegistration } from 
 
 const element = (selector: string) => document.querySelector<HTMLElement>(selector)!;
 const button = element("button") as HTMLButtonElement;
-const Link = /^#link=([\w.-]+)/.exec(location.hash)?.[1];
-const view = Link === undefined ? location.hash : "";
+const view = location.hash.startsWith("#link=") ? "" : location.hash;
+/** Undefined if the button logs in. */
+let Link = /^#link=([\w.-]+)/.exec(location.hash)?.[1];
 
+/** The `cause` of an error is the response's status. */
 async function post(path: string, body: object) {
-  const response = await fetch(path, { method: "POST", body: JSON.stringify(body) });
+  const response = await fetch(path, { method: "POST", body: JSON.stringify(body) }).catch(() => {
+    throw new Error("the dashboard's address cannot be reached: check your connection, and try again");
+  });
   const text = await response.text();
   // the proxy's own errors are plain text
   if (!response.headers.get("content-type")?.includes("json")) throw new Error(text);
-  if (!response.ok) throw new Error(JSON.parse(text).message);
+  if (!response.ok) throw new Error(JSON.parse(text).message, { cause: response.status });
   return JSON.parse(text);
 }
 
+function offer(title: string, label: string, help: string): void {
+  element("h1").textContent = title;
+  element("#help").textContent = help;
+  button.textContent = label;
+}
+
+function offerLogin(help: string): void {
+  Link = undefined;
+  offer("Log in to Creel", "Log in with a passkey", help);
+}
+
+function registrationOptions() {
+  return post("/api/register/options", { Link }).catch((error: Error) => {
+    if (error.cause === 403) offerLogin("If you have created a passkey already, log in with it.");
+    throw error;
+  });
+}
+
 async function register(): Promise<void> {
-  const optionsJSON = await post("/api/register/options", { Link });
-  await post("/api/register", { Link, Response: await startRegistration({ optionsJSON }) });
+  const Response = await startRegistration({ optionsJSON: await registrationOptions() }).catch(
+    (error: Error) => {
+      if (error.name !== "InvalidStateError") throw error;
+      offerLogin("The link still works on another device.");
+      throw new Error("this device has a working passkey already: log in with it");
+    },
+  );
+  await post("/api/register", { Link, Response });
 }
 
 async function logIn(): Promise<void> {
@@ -35,14 +63,14 @@ function showError({ name, message }: Error): void {
 
 async function prepare(): Promise<void> {
   if (!browserSupportsWebAuthn()) throw new Error("this browser does not support passkeys");
-  if (Link !== undefined) {
-    element("h1").textContent = "Create a passkey";
-    element("#help").textContent = "";
-    const { user } = await post("/api/register/options", { Link });
+  try {
+    if (Link === undefined) return;
+    offer("Create a passkey", "Create a passkey", "");
+    const { user } = await registrationOptions();
     element("#help").textContent = `It will log you in as ${user.name}.`;
-    button.textContent = "Create a passkey";
+  } finally {
+    button.hidden = false;
   }
-  button.hidden = false;
 }
 
 button.addEventListener("click", () => {

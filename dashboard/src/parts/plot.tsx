@@ -21,7 +21,8 @@ interface PlotProps {
   times: number[];
   lines: Line[];
   marks: DeploymentMark[];
-  format(value: number): string;
+  /** `largest` decides the unit. */
+  format(value: number, largest?: number): string;
   /** The minimum upper bound of the axis, so that noise does not look like load. */
   least: number;
   /** The axis ticks are powers of two. */
@@ -118,7 +119,7 @@ function options(
         gap: 4,
         grid: { stroke: GRID, width: 1 },
         splits: (_, __, ___, most) => [0, most / 2, most],
-        values: (_, splits) => splits.map((value) => (value === 0 ? "0" : format(value))),
+        values: (_, splits) => splits.map((value) => (value === 0 ? "0" : format(value, splits.at(-1)))),
       },
     ],
     series: [

@@ -2,7 +2,7 @@ import type { Problem } from "@creel/shared/api/status";
 import { useState } from "preact/hooks";
 import { href, hrefOf } from "../address.ts";
 import { cluster } from "../cluster.ts";
-import { plural, sentence } from "../format.ts";
+import { plural, sentence, withLocalTimes } from "../format.ts";
 import { useRead } from "../use-read.ts";
 import { Card, Note, Time } from "./basics.tsx";
 import { Icon } from "./icon.tsx";
@@ -48,11 +48,11 @@ function ProblemCard({ problem, consequences }: { problem: Problem; consequences
         </h2>
         <ul>
           {Causes.map((cause) => (
-            <li key={cause}>{cause}</li>
+            <li key={cause}>{withLocalTimes(cause)}</li>
           ))}
           {consequences.slice(0, SHOWN).map((each) => (
             <li key={each.ID}>
-              affected: <a href={hrefOf(each.Subject)}>{each.Summary}</a>
+              affected: <a href={hrefOf(each.Subject)}>{withLocalTimes(each.Summary)}</a>
             </li>
           ))}
           {consequences.length > SHOWN && <li>affected: {consequences.length - SHOWN} more</li>}
@@ -75,7 +75,7 @@ export function Why({ kind, id }: { kind: "service" | "task" | "node"; id: strin
   return (
     <Card title="Why">
       <div class="why">
-        <p>{value?.Summary ?? (error ? "" : "…")}</p>
+        <p>{value ? withLocalTimes(value.Summary) : error ? "" : "…"}</p>
         {value && value.Causes.length > 0 && (
           <ul class="timeline">
             {value.Causes.slice(0, 12).map(({ At, Text, Tasks = [], Count = 0 }, i) => (
@@ -85,7 +85,7 @@ export function Why({ kind, id }: { kind: "service" | "task" | "node"; id: strin
                   {Tasks.length > 0 && (
                     <strong>{`${Tasks.join(", ")}${Count > Tasks.length ? ` and ${Count - Tasks.length} more` : ""}: `}</strong>
                   )}
-                  {Text}
+                  {withLocalTimes(Text)}
                 </span>
               </li>
             ))}

@@ -123,8 +123,8 @@ export function Deployments({ stack }: { stack?: string }) {
   );
   const found = filterBySearch(
     value ?? [],
-    ({ Stack, State, Author, Commit }) =>
-      `${Stack} ${State} ${Author} ${Commit?.ID ?? ""} ${Commit?.Subject ?? ""}`,
+    (each) =>
+      `${each.Stack} #${each.Number} ${deploymentState(each)} ${each.Author} ${each.Commit?.ID ?? ""} ${each.Commit?.Subject ?? ""}`,
   );
   return (
     <>

@@ -1,6 +1,7 @@
 import type { Activity } from "@creel/shared/api/overview";
 import { hrefOf } from "../address.ts";
 import { cluster } from "../cluster.ts";
+import { withLocalTimes } from "../format.ts";
 import { Card, Empty, filterBySearch, Page, Search, Time } from "../parts/basics.tsx";
 
 export function EventsView() {
@@ -25,7 +26,7 @@ export function EventList({ events }: { events: Activity[] }) {
       {events.toReversed().map(({ At, Subject, Text, Failure }, i) => (
         <li key={events.length - i} class={Failure ? "bad" : undefined}>
           <Time at={At} />
-          <a href={hrefOf(Subject)}>{Text}</a>
+          <a href={hrefOf(Subject)}>{withLocalTimes(Text)}</a>
         </li>
       ))}
     </ul>

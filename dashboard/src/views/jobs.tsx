@@ -1,7 +1,7 @@
 import type { Job, JobRun } from "@creel/shared/api/jobs";
 import { href } from "../address.ts";
 import { cluster, mayChange } from "../cluster.ts";
-import { duration } from "../format.ts";
+import { duration, withLocalTimes } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, filterBySearch, Note, Page, Search, Time } from "../parts/basics.tsx";
 import { NONE, nameColumn, stateColumn } from "../parts/columns.tsx";
@@ -35,7 +35,11 @@ const COLUMNS: Column<Job>[] = [
     by: ({ NextRun }) => NextRun ?? "~",
   },
 ];
-const CAUSE: Column<Job> = { title: "Cause", class: "text minor", cell: ({ Runs }) => Runs[0]?.Message };
+const CAUSE: Column<Job> = {
+  title: "Cause",
+  class: "text minor",
+  cell: ({ Runs }) => withLocalTimes(Runs[0]?.Message ?? ""),
+};
 const ACTION: Column<Job> = {
   title: "Action",
   class: "actions",
@@ -78,7 +82,7 @@ const RUN_COLUMNS: Column<JobRun>[] = [
   { title: "Started", cell: ({ StartedAt }) => <Time at={StartedAt} /> },
   stateColumn(({ Result }) => Result, "Result"),
   { title: "Took", class: "narrow", cell: took },
-  { title: "Cause", class: "text", cell: ({ Message }) => Message || NONE },
+  { title: "Cause", class: "text", cell: ({ Message }) => withLocalTimes(Message) || NONE },
 ];
 
 /** The last runs of a job. */

@@ -75,13 +75,20 @@ export function StackView({ name }: { name: string }) {
   const own = problems().filter(({ Subject }) =>
     Subject.Kind === "stack" ? Subject.Name === name : services.some(({ ID }) => ID === Subject.ID),
   );
+  const subtitle = stack
+    ? plural(services.length, "service")
+    : "There is no such stack. It may have been removed.";
   return (
-    <Page title={name} parent="Stacks" state={stack?.State} subtitle={plural(services.length, "service")}>
+    <Page title={name} parent="Stacks" state={stack?.State} subtitle={subtitle}>
       <Problems all={own} />
-      <Plots title="Usage" of={{ stack: name }} />
-      <Card title="Services">
-        <ServiceTable services={services} />
-      </Card>
+      {stack && (
+        <>
+          <Plots title="Usage" of={{ stack: name }} />
+          <Card title="Services">
+            <ServiceTable services={services} />
+          </Card>
+        </>
+      )}
       <Deployments stack={name} />
     </Page>
   );

@@ -1,7 +1,7 @@
 import type { BackupPlace, BackupResult, BackupStatus } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
 import { mayChange } from "../cluster.ts";
-import { bytes } from "../format.ts";
+import { bytes, withLocalTimes } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Facts, filterBySearch, Note, Page, Search, State, Time } from "../parts/basics.tsx";
 import { NONE, NodeLink, ServiceLink, stateColumn } from "../parts/columns.tsx";
@@ -136,7 +136,7 @@ const OPERATION_COLUMNS: Column<VolumeOperation>[] = [
   },
   stateColumn(({ State }) => (State === "running" ? "in progress" : State)),
   { title: "Started", class: "narrow", cell: ({ CreatedAt }) => <Time at={CreatedAt} /> },
-  { title: "Message", class: "text", cell: ({ Message }) => Message },
+  { title: "Message", class: "text", cell: ({ Message }) => withLocalTimes(Message) },
 ];
 
 export function VolumesView() {

@@ -1,10 +1,18 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { type Dashboard, startBrowser, startDashboard } from "../../../tools/src/dashboard.ts";
 import { useLab } from "../lab/fixture.ts";
 
 const AXE = new URL(import.meta.resolve("axe-core/axe.min.js"));
+
+/** Set CREEL_TEST_SCREENSHOTS to a folder to look at the pages. */
+export async function screenshot(page: Page, name: string): Promise<void> {
+  const folder = process.env.CREEL_TEST_SCREENSHOTS;
+  if (folder)
+    await page.screenshot({ path: join(folder, `${name.replace(/\W+/g, "-")}.png`), fullPage: true });
+}
 
 /**
  * Registers mocha hooks that start a one-node lab and open its dashboard in Chromium. An error in any page, or a

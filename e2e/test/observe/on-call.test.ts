@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Locator, Page } from "playwright-core";
 import { creel } from "../../src/clients/cli.ts";
-import { useDashboard } from "../../src/clients/dashboard.ts";
+import { screenshot, useDashboard } from "../../src/clients/dashboard.ts";
 import { Project } from "../../src/clients/project.ts";
 import { addUser } from "../../src/clients/users.ts";
 import { loadTestImages } from "../../src/images/images.ts";
@@ -47,11 +47,8 @@ describe("the dashboard on a phone", () => {
     git("commit", "-qm", subject);
   }
 
-  /** Set CREEL_TEST_SCREENSHOTS to a folder to look at the pages. */
   async function assertFits(name: string, of = page): Promise<void> {
-    const folder = process.env.CREEL_TEST_SCREENSHOTS;
-    if (folder)
-      await of.screenshot({ path: join(folder, `${name.replace(/\W+/g, "-")}.png`), fullPage: true });
+    await screenshot(of, name);
     assert.deepEqual(await of.evaluate(OFF_SCREEN), [], name);
   }
   async function assertOnScreen(button: Locator): Promise<void> {
@@ -198,6 +195,11 @@ describe("the dashboard on a phone", () => {
     await shows("Why it was cancelled");
     await begin("deployments/blog/1", "Kill jobs of blog #1");
     await confirm("Kill jobs", "are stopped");
+    await view("deployments?q=cancelled");
+    await page.getByRole("link", { name: "blog #1" }).waitFor();
+    assert.equal(await page.locator("tbody tr").count(), 1);
+    await view("stacks/blgo");
+    await shows("There is no such stack");
   });
 
   it("reaches backups and restores [long]", async () => {

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { Browser } from "playwright-core";
 import { root } from "../../../tools/src/root.ts";
 import { creel } from "../../src/clients/cli.ts";
+import { screenshot } from "../../src/clients/dashboard.ts";
 import { browserFor, Device, HOST, ORIGIN, PHONE } from "../../src/clients/shared-dashboard.ts";
 import { addUser, type TestUser } from "../../src/clients/users.ts";
 import { loadTestImages } from "../../src/images/images.ts";
@@ -195,6 +196,32 @@ describe("the dashboard's shared address", function () {
       await cli().ok("dashboard", "logins"),
       /ada +registered +1 .*\n.* dev +registered +1 .*\n.* vic +reg/,
     );
+  });
+
+  it("offers the login for a used link, keeps a working passkey, and audits refusals", async () => {
+    await add("twice", "--role", "viewer");
+    const device = await newDevice(PHONE);
+    const { page } = device;
+    await page.goto(await device.register(fixture.lab, "twice"));
+    await device.shows("This link has expired or was used already");
+    await screenshot(page, "used link");
+    await device.logIn();
+    assert.match(
+      await cli().ok("audit", "--user", "twice"),
+      /dashboard register \w+ +refused: this link has expired/,
+    );
+
+    await page.goto((await cli().ok("dashboard", "invite", "twice")).trim());
+    await device.shows("It will log you in as twice.");
+    await page.context().setOffline(true);
+    await device.press("Create a passkey");
+    await device.shows("The dashboard's address cannot be reached");
+    await page.context().setOffline(false);
+    await device.press("Create a passkey");
+    await device.shows("This device has a working passkey already");
+    await device.logIn();
+    await page.close();
+    await cli().ok("user", "rm", "twice");
   });
 
   it("serves of the whole route table only what the pages read, without a login and with each role", async () => {
