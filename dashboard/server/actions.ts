@@ -1,20 +1,15 @@
 // Dashboard actions run in two steps: planning returns a preview and a version, and applying fails if that version is outdated.
 
 import type { Stored } from "@creel/shared/api/common";
-import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
+import type { Action, AppliedChange, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
 import { BALANCER_WAIT_MS } from "@creel/shared/api/procedures";
 import type { RestKey } from "@creel/shared/api/rest";
 import type { RestClient } from "@creel/shared/client/calls";
-import { isRefusal } from "@creel/shared/client/errors";
-import { sleep } from "@creel/shared/clock";
-import { CreelError, invalid } from "@creel/shared/errors";
+import { CreelError, conflict, invalid } from "@creel/shared/errors";
+import { describeRollback } from "@creel/shared/rollback";
 import type { Backend } from "./backend.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
-
-const POLL_MS = 200;
-/** How long the managers may be unreachable during a drain, such as for an election. */
-const OUTAGE_MS = 60_000;
 
 const KINDS: Action["Kind"][] = [
   "scale",
@@ -25,6 +20,7 @@ const KINDS: Action["Kind"][] = [
   "kill-jobs",
   "run",
   "drain",
+  "cancel-drain",
   "activate",
   "backup",
   "restore",
@@ -45,12 +41,13 @@ interface Change {
   body: unknown;
   version: number;
   planned: PlannedRequest;
+  differences?: string[];
 }
 
 const isBackupAction = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
 
 export function parseAction(body: unknown): Action {
-  const { Kind, ID, From, Replicas, To, Version } = Object(body) as Action;
+  const { Kind, ID, From, Snapshot, Replicas, To, Version } = Object(body) as Action;
   if (!KINDS.includes(Kind) || typeof ID !== "string" || ID === "") throw invalid("unknown dashboard action");
   if (Kind === "scale" && !(Number.isSafeInteger(Replicas) && Replicas! >= 0))
     throw invalid("the number of replicas must be a whole number");
@@ -58,11 +55,20 @@ export function parseAction(body: unknown): Action {
     throw invalid("a rollback requires a deployment number");
   if (CANCEL_TEXTS[Kind] && !Number.isSafeInteger(To))
     throw invalid("a cancellation requires a deployment number");
-  return { Kind, ID, Replicas, To, Version, ...(typeof From === "string" && { From }) };
+  return {
+    Kind,
+    ID,
+    Replicas,
+    To,
+    Version,
+    ...(typeof From === "string" && { From }),
+    ...(typeof Snapshot === "string" && { Snapshot }),
+  };
 }
 
 export async function planAction({ client, author }: Backend, action: Action): Promise<PlannedChange> {
   if (CANCEL_TEXTS[action.Kind]) return { Text: CANCEL_TEXTS[action.Kind], Version: 0 };
+  if (action.Kind === "cancel-drain") return { Text: "The node keeps its tasks.", Version: 0 };
   if (isBackupAction(action)) return await planBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
     const Version = await lastDeployment(client, action.ID);
@@ -71,29 +77,26 @@ export async function planAction({ client, author }: Backend, action: Action): P
       Version,
     };
   }
-  const { planned, version } = await changeFor(client, action);
+  const { planned, version, differences } = await changeFor(client, action);
   const Plan = await client.call("POST /creel/plan", { body: { Requests: [planned] } });
   if (action.Kind === "drain" && (await hasBalancer(client, action.ID)))
     Plan.Warnings.push(
       `Creel first waits ${BALANCER_WAIT_MS / 1000} s for the load balancer to detect that the node is not ready.`,
     );
-  return { Plan, Version: version };
+  return { Plan, Differences: differences, Version: version };
 }
 
 /** Applies a planned action. Fails if the object has changed since it was planned. */
-export async function applyAction(
-  { client, author }: Backend,
-  action: Action,
-): Promise<{ Warnings: string[] }> {
+export async function applyAction({ client, author }: Backend, action: Action): Promise<AppliedChange> {
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
-  if (isBackupAction(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
+  if (isBackupAction(action)) return await startBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
     if ((await lastDeployment(client, action.ID)) !== action.Version) throw new CreelError("out_of_sequence");
-    const { Warnings } = await client.call(
+    const { Warnings, Deployment } = await client.call(
       "POST /creel/stacks/:name/rollback",
       stackRollback(action, author),
     );
-    return { Warnings };
+    return { Warnings, Deployment: Deployment.Number };
   }
   if (CANCEL_TEXTS[action.Kind]) {
     const body = { Number: action.To, KillJobs: action.Kind === "kill-jobs", Author: author };
@@ -103,12 +106,15 @@ export async function applyAction(
     });
     return { Warnings };
   }
+  if (action.Kind === "cancel-drain") {
+    await client.call("POST /creel/procedures/:id/cancel", { params: { id: action.ID } });
+    return { Warnings: [] };
+  }
   if (action.Kind !== "drain") return await send(client, action);
   const node = await client.call("GET /nodes/:id", { params: { id: action.ID } });
   if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
   const started = await client.call("POST /creel/nodes/:id/drain", { params: { id: node.ID }, body: {} });
-  await waitForProcedure(client, started.ID);
-  return { Warnings: [] };
+  return { Warnings: [], Procedure: started.ID };
 }
 
 async function hasBalancer(client: RestClient, nodeId: string): Promise<boolean> {
@@ -116,22 +122,10 @@ async function hasBalancer(client: RestClient, nodeId: string): Promise<boolean>
   return proxies.some(({ NodeID, HasBalancer }) => NodeID === nodeId && HasBalancer);
 }
 
-/** Throws if the procedure fails. */
-async function waitForProcedure(client: RestClient, id: string): Promise<void> {
-  const { clock } = client;
-  for (let lastSuccessAt = clock.now(); ; await sleep(clock, POLL_MS)) {
-    const procedure = await client.call("GET /creel/procedures/:id", { params: { id } }).catch((error) => {
-      if (isRefusal(error) || clock.now() - lastSuccessAt > OUTAGE_MS) throw error;
-    });
-    if (!procedure) continue;
-    if (procedure.State === "failed") throw invalid(`operation ${id} failed: ${procedure.Message}`);
-    if (procedure.State !== "running") return;
-    lastSuccessAt = clock.now();
-  }
-}
-
-async function send(client: RestClient, action: Action): Promise<{ Warnings: string[] }> {
-  const { key, id, query, body } = await changeFor(client, action);
+async function send(client: RestClient, action: Action): Promise<AppliedChange> {
+  const { key, id, query, body, version } = await changeFor(client, action);
+  // the leader checks the version of an update, but restarts and runs have none
+  if (!key.endsWith("/update") && version !== action.Version) throw new CreelError("out_of_sequence");
   const request = { params: { id }, query: { ...query, version: action.Version }, body };
   const response: { Warnings?: string[] | null } | undefined = await client.call(
     key as "POST /services/:id/update",
@@ -160,11 +154,17 @@ async function changeFor(client: RestClient, { Kind, ID: id, Replicas }: Action)
       { ...node.Spec, Availability: Kind === "drain" ? "drain" : "active" },
     );
   }
-  const service = await client.call("GET /services/:id", { params: { id } });
-  const { Spec } = service;
+  const service = await client.call("GET /services/:id", { params: { id }, query: { skipScaling: true } });
+  const { Spec, PreviousSpec } = service;
   if (Kind === "run") return change("POST /creel/jobs/:id/run", service, {});
-  if (Kind === "rollback")
-    return change("POST /services/:id/update", service, { rollback: "previous" }, Spec);
+  if (Kind === "rollback") {
+    if (!PreviousSpec) throw conflict(`${Spec.Name} was rolled back already, or has no earlier version`);
+    const query = { rollback: "previous", skipScaling: "true" };
+    return {
+      ...change("POST /services/:id/update", service, query, Spec),
+      differences: describeRollback(Spec, PreviousSpec),
+    };
+  }
   if (Kind === "restart") return change("POST /creel/services/:id/restart", service, {});
   if (!Spec.Mode.Replicated) throw invalid(`${Spec.Name} is not a replicated service`);
   Spec.Mode.Replicated.Replicas = Replicas!;

@@ -1,5 +1,5 @@
 // Requests to the dashboard's server, which forwards them to the cluster.
-import type { Action, PlannedChange, READ_CALLS } from "@creel/shared/api/dashboard";
+import type { Action, AppliedChange, PlannedChange, READ_CALLS } from "@creel/shared/api/dashboard";
 import type { QueryOf, ResponseOf } from "@creel/shared/api/rest";
 
 const TOKEN = "creel-token";
@@ -65,7 +65,7 @@ async function post<T>(path: string, action: Action): Promise<T> {
 }
 
 export const plan = (action: Action) => post<PlannedChange>("/api/plan", action);
-export const apply = (action: Action) => post<{ Warnings: string[] }>("/api/apply", action);
+export const apply = (action: Action) => post<AppliedChange>("/api/apply", action);
 
 /** Reads an NDJSON stream. A stream that fails ends with a line that has a `message`. */
 export async function* lines<T>(path: string, query: object, signal: AbortSignal): AsyncGenerator<T> {

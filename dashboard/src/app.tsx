@@ -5,6 +5,7 @@ import { isShared } from "./api.ts";
 import { cluster, isLive, lost, unconfirmed, useCluster } from "./cluster.ts";
 import { count } from "./format.ts";
 import { LogoutButton } from "./login/logout-button.tsx";
+import { OpenDialog } from "./parts/action.tsx";
 import { Empty, Page } from "./parts/basics.tsx";
 import { FreshnessBadge, FreshnessBanner } from "./parts/freshness.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
@@ -97,6 +98,7 @@ export function App() {
           <Content section={section} rest={rest} />
         </div>
       </main>
+      <OpenDialog path={path.join("/")} />
     </>
   );
 }

@@ -1,40 +1,39 @@
 import assert from "node:assert/strict";
 import type { PlannedChange } from "@creel/shared/api/dashboard";
-import { DaemonError } from "@creel/shared/client/errors";
 import { applyAction, parseAction, planAction } from "../server/actions.ts";
 import { FakeApi } from "./api.ts";
 
-const SPEC = { Name: "web", Mode: { Replicated: { Replicas: 1 } } };
-const NODE = { Role: "worker", Labels: { zone: "a" } };
-const backup = (ID: string, Time: string, more: object = {}) => ({
-  ID,
-  Time,
-  Volume: "data",
-  Node: "n1",
-  ...more,
+const specOf = (Image: string, ...Env: string[]) => ({
+  Name: "web",
+  Mode: { Replicated: { Replicas: 1 } },
+  TaskTemplate: { ContainerSpec: { Image, Env } },
 });
-const BACKUPS = [
-  backup("first", "2027-01-01T00:00:00Z", { Node: "n2", Method: "base" }),
-  backup("latest", "2027-01-02T00:00:00Z"),
-  backup("other", "2027-01-03T00:00:00Z", { Volume: "other" }),
-  backup("foreign", "2027-01-04T00:00:00Z", { Own: false }),
-];
+const SPEC = specOf("web:2", "KEY=new", "DEBUG=1", "SAME=1");
+const SERVICE = {
+  ID: "s1",
+  Version: { Index: 5 },
+  Spec: SPEC,
+  PreviousSpec: specOf("web:1", "KEY=old", "SAME=1"),
+};
+const NODE = { Role: "worker", Labels: { zone: "a" } };
 
 describe("a dashboard action", () => {
   let api: FakeApi;
   beforeEach(() => {
     const plan = ({ body }: { body: object }) => ({ Warnings: [], ...body });
     api = new FakeApi({
-      "GET /services/:id": { ID: "s1", Version: { Index: 5 }, Spec: SPEC },
+      "GET /services/:id": SERVICE,
       "GET /nodes/:id": { ID: "n1", Version: { Index: 6 }, Spec: NODE },
       "GET /creel/deployments": [{ Number: 7 }, { Number: 6 }],
-      "GET /creel/backups/snapshots": BACKUPS,
+      "GET /creel/operations": [{ ID: "3", Kind: "backup", Volumes: ["data"] }],
+      "POST /creel/backups/restore/plan": { Version: 12 },
+      "POST /creel/backups/restore": { Operations: [{ ID: "4" }] },
+      "POST /creel/backups/run": { Operations: [{ ID: "4" }] },
       "GET /creel/routes/proxies": [{ NodeID: "n1" }, { NodeID: "n2", HasBalancer: true }],
-      "GET /creel/procedures/:id": { State: "succeeded" },
       "POST /creel/plan": plan,
       "POST /creel/stacks/:name/rollback/plan": plan,
       "POST /creel/nodes/:id/drain": { ID: "p1" },
-      "POST /creel/stacks/:name/rollback": { Warnings: [] },
+      "POST /creel/stacks/:name/rollback": { Warnings: [], Deployment: { Number: 8 } },
       "POST /creel/stacks/:name/cancel": { Warnings: [] },
     });
   });
@@ -46,7 +45,11 @@ describe("a dashboard action", () => {
   const [web, shop] = [{ params: { id: "s1" }, query: { version: 5 } }, { params: { name: "shop" } }];
   const ROWS: [action: object, route: string, request: object][] = [
     [{ Kind: "scale", ID: "s1", Replicas: 0 }, "/services/:id/update", { ...web, body: scaled }],
-    [{ Kind: "rollback", ID: "s1" }, "/services/:id/update", { query: { version: 5, rollback: "previous" } }],
+    [
+      { Kind: "rollback", ID: "s1" },
+      "/services/:id/update",
+      { query: { version: 5, rollback: "previous", skipScaling: "true" } },
+    ],
     [{ Kind: "restart", ID: "s1" }, "/creel/services/:id/restart", web],
     [{ Kind: "run", ID: "s1" }, "/creel/jobs/:id/run", web],
     [
@@ -54,6 +57,7 @@ describe("a dashboard action", () => {
       "/nodes/:id/update",
       { query: { version: 6 }, body: { ...NODE, Availability: "active" } },
     ],
+    [{ Kind: "cancel-drain", ID: "p1" }, "/creel/procedures/:id/cancel", { params: { id: "p1" } }],
     [{ Kind: "drain", ID: "n1" }, "/creel/nodes/:id/drain", { params: { id: "n1" } }],
     [
       { Kind: "rollback-stack", ID: "shop", To: 3 },
@@ -72,18 +76,18 @@ describe("a dashboard action", () => {
     ],
     [{ Kind: "backup", ID: "data" }, "/creel/backups/run", { body: { Volumes: ["data"] } }],
     [
-      { Kind: "restore", ID: "data", From: "n2" },
+      { Kind: "restore", ID: "data", From: "n2", Snapshot: "abc" },
       "/creel/backups/restore",
-      { body: { Volume: "data", From: "n2" } },
+      { body: { Volume: "data", From: "n2", Snapshot: "abc", IfVersion: 12 } },
     ],
   ];
   for (const [action, route, request] of ROWS)
     it(`${JSON.stringify(action)} changes nothing when it is planned, and one thing when it is applied`, async () => {
-      const { Version, Plan, Text } = await plan(action);
-      assert.ok(Plan ?? Text);
+      const { Version, Plan, Restore, Text } = await plan(action);
+      assert.ok(Plan ?? Restore ?? Text);
       await assert.rejects(apply(action), /requires its plan version/);
       assert.equal(api.changes.length, 0);
-      assert.deepEqual(await apply(action, Version), { Warnings: [] });
+      assert.deepEqual((await apply(action, Version)).Warnings, []);
       assert.deepEqual(
         api.changes.map(([key]) => key),
         [`POST ${route}`],
@@ -113,10 +117,12 @@ describe("a dashboard action", () => {
   const CHANGES: [action: object, route: string, answer: object][] = [
     [{ Kind: "rollback-stack", ID: "shop", To: 3 }, "GET /creel/deployments", [{ Number: 8 }]],
     [{ Kind: "drain", ID: "n1" }, "GET /nodes/:id", { ID: "n1", Version: { Index: 9 } }],
+    [{ Kind: "restart", ID: "s1" }, "GET /services/:id", { ...SERVICE, Version: { Index: 9 } }],
+    [{ Kind: "run", ID: "s1" }, "GET /services/:id", { ...SERVICE, Version: { Index: 9 } }],
     [
-      { Kind: "restore", ID: "data" },
-      "GET /creel/backups/snapshots",
-      [backup("new", "2027-02-01T00:00:00Z")],
+      { Kind: "backup", ID: "data" },
+      "GET /creel/operations",
+      [{ ID: "4", Kind: "backup", Volumes: ["logs", "data"] }],
     ],
   ];
   for (const [action, route, answer] of CHANGES)
@@ -133,14 +139,16 @@ describe("a dashboard action", () => {
     assert.partialDeepStrictEqual(api.changes, [["POST /services/:id/update", { query: { version: 4 } }]]);
   });
 
-  it("that restores names this cluster's latest backup of the volume", async () => {
-    const textOf = async (more: object) => (await plan({ Kind: "restore", ID: "data", ...more })).Text ?? "";
-    assert.match(
-      await textOf({}),
-      /backup latest from 2027-01-02T00:00:00Z, taken on n1. Volumes backed up with it/,
-    );
-    assert.match(await textOf({ From: "n2" }), /backup first .* WAL is replayed/);
-    await assert.rejects(textOf({ ID: "new" }), /has no backup of new/);
+  it("that rolls a service back shows the differences without values, and needs an earlier version", async () => {
+    const { Differences } = await plan({ Kind: "rollback", ID: "s1" });
+    assert.deepEqual(Differences, [
+      "Image: web:2 → web:1",
+      "Variable KEY: changed",
+      "Variable DEBUG: removed",
+    ]);
+    api.answers["GET /services/:id"] = { ...SERVICE, PreviousSpec: undefined };
+    await assert.rejects(apply({ Kind: "rollback", ID: "s1" }, 5), /web was rolled back already/);
+    assert.deepEqual(api.changes, []);
   });
 
   it("that drains a node is planned as a drain, and mentions its load balancer", async () => {
@@ -153,41 +161,5 @@ describe("a dashboard action", () => {
       plans.map((each) => each?.Warnings.length),
       [1, 0, 0],
     );
-  });
-
-  describe("that drains a node", () => {
-    /** The procedure's state, or the status of an error, by the seconds since its start. */
-    function drain(stateAt: (seconds: number) => string | number): Promise<unknown> {
-      api.answers["GET /creel/procedures/:id"] = () => {
-        const State = stateAt(api.now / 1000);
-        if (typeof State === "number") throw new DaemonError(State, "no answer");
-        return { State, Message: "no room" };
-      };
-      return apply({ Kind: "drain", ID: "n1" }, 6);
-    }
-
-    it("waits for its end, also through an election", async () => {
-      await drain((seconds) => (seconds < 70 ? "running" : seconds < 100 ? 503 : "succeeded"));
-      assert.equal(api.now, 100_000);
-    });
-
-    it("reports its failure", () =>
-      assert.rejects(
-        drain(() => "failed"),
-        /p1 failed: no room/,
-      ));
-
-    it("gives up at once if it is refused, and after a minute without managers", async () => {
-      await assert.rejects(
-        drain(() => 403),
-        { status: 403 },
-      );
-      assert.equal(api.now, 0);
-      await assert.rejects(
-        drain((seconds) => (seconds < 100 ? 503 : "succeeded")),
-        { status: 503 },
-      );
-      assert.equal(Math.round(api.now / 1000), 60);
-    });
   });
 });

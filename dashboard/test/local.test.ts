@@ -77,7 +77,7 @@ describe("the dashboard on the loopback interface", () => {
   });
 
   it("changes nothing for a plan, or for a body that is too large or malformed", async () => {
-    const action = JSON.stringify({ Kind: "backup", ID: "data", Version: 0 });
+    const action = JSON.stringify({ Kind: "cancel-drain", ID: "drain-1", Version: 0 });
     assert.match(await read("POST /api/plan", undefined, action), /"Text":/);
     assert.equal(await status("POST /api/apply", undefined, action.padEnd(4_097)), 413);
     assert.equal(await status("POST /api/apply", undefined, "{"), 400);

@@ -93,6 +93,18 @@ export function clusterVolumeHandlers(rest: RestTable, { cluster }: ApiContext):
     return (await admin()).restore({ ...request, Node: request.Node ? await nodeId(request.Node) : "" });
   });
 
+  rest.add(
+    "POST /creel/backups/restore/plan",
+    { access: "admin:backup", changes: false },
+    async ({ body }) => {
+      const request = readRestore(body);
+      return (await admin()).previewRestore({
+        ...request,
+        Node: request.Node ? await nodeId(request.Node) : "",
+      });
+    },
+  );
+
   // a separate route: a release without point-in-time recovery would ignore the field, and restore the wrong
   // data
   rest.add("POST /creel/backups/restore-to-time", "admin:backup", async ({ body }) => {

@@ -7,6 +7,7 @@ import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import { isStablyAsleep, SLEEPS } from "@creel/shared/kinds/sleep";
+import { rollbackSpecOf } from "@creel/shared/rollback";
 import { hasSchedule } from "@creel/shared/schedule";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access/access.ts";
@@ -116,7 +117,12 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   rest.add("GET /services/:id", "read:service", async (request) => {
     const view = await currentView();
     const service = findService(view, request.params.id);
-    const json = toService(service, (id) => view.network(id), flag(request.query, "insertDefaults"));
+    const previousSpec = rollbackSpecOf(service, flag(request.query, "skipScaling"));
+    const json = toService(
+      { ...service, previousSpec },
+      (id) => view.network(id),
+      flag(request.query, "insertDefaults"),
+    );
     return withStuckStatus(json, service, (await cluster.requireManager()).stuck(service.id));
   });
 
@@ -157,7 +163,14 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
       ControlRequest.fromPartial({
         kind: {
           $case: "updateService",
-          value: { id, version, spec, rollback, replicas },
+          value: {
+            id,
+            version,
+            spec,
+            rollback,
+            replicas,
+            skipScaling: flag(query, "skipScaling") || undefined,
+          },
         },
       }),
     );

@@ -10,6 +10,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withoutDigest, withoutTag } from "@creel/shared/image-reference";
 import { policyOf, RULE_LABELS } from "@creel/shared/policy";
+import { rollbackSpecOf } from "@creel/shared/rollback";
 import { credentialsFor, STACK_LABEL } from "@creel/shared/stack";
 import type { ImageContext } from "../images/image-digest.ts";
 import { storedCredentials, withCredentials } from "../images/stored-credentials.ts";
@@ -30,7 +31,7 @@ export async function checkUpdate(scope: Scope, images: ImageContext, update: Up
   const service = scope.view.service(update.id);
   scope.checkOwns("update the service", service?.spec);
   const existing = service.spec;
-  const spec = update.rollback ? service.previousSpec : update.spec;
+  const spec = update.rollback ? rollbackSpecOf(service, update.skipScaling) : update.spec;
   // the leader says that there is nothing to roll back to
   if (!spec) return;
   scope.checkOwns("give another stack the service", spec);

@@ -76,6 +76,9 @@ export function redactedView(scope: Scope): ClusterView {
       ...each,
       spec: hide(each.spec),
       previousSpec: each.previousSpec && hide(each.previousSpec),
+      rollbackTarget: each.rollbackTarget && {
+        spec: each.rollbackTarget.spec && hide(each.rollbackTarget.spec),
+      },
       updateStatus,
     };
   };

@@ -43,6 +43,19 @@ export function Plan({ plan: { Services, Fits, WithoutANode, Complete, Warnings 
   );
 }
 
+/** What a service's rollback changes in its spec. */
+export function Differences({ lines }: { lines: string[] }) {
+  return (
+    <div>
+      <strong>Back to the version before the last change</strong>
+      {lines.map((line) => (
+        <p key={line}>{line}</p>
+      ))}
+      {lines.length === 0 && <p>Its settings are the same. The values of secrets and configs may differ.</p>}
+    </div>
+  );
+}
+
 function ServiceChanges({ service: { Name, Counts, Tasks } }: { service: ServicePlan }) {
   const counts = Object.entries(WORDS).flatMap(([action, [text]]) =>
     Counts[action] ? `${count(Counts[action])} ${text}` : [],

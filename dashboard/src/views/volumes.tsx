@@ -143,7 +143,10 @@ export function VolumesView() {
   const { value, error } = useRead("GET /creel/volumes", {});
   const measured = useRead("GET /creel/volumes", { sizes: true }, SIZES_MS).value ?? [];
   const backups = useRead("GET /creel/backups", {}).value;
-  const operations = useRead("GET /creel/operations", undefined).value ?? [];
+  const operations = filterBySearch(
+    useRead("GET /creel/operations", undefined).value ?? [],
+    ({ Kind, Volumes, From, To }) => `${Kind} ${Volumes} ${From} ${To}`,
+  );
   const volumes = filterBySearch(
     value ?? [],
     ({ Name, Node, State, Services }) => `${Name} ${Node} ${State} ${Services}`,

@@ -15,10 +15,10 @@ export async function screenshot(page: Page, name: string): Promise<void> {
 }
 
 /**
- * Registers mocha hooks that start a one-node lab and open its dashboard in Chromium. An error in any page, or a
+ * Registers mocha hooks that start a lab, by default of one node, and open its dashboard in Chromium. An error in any page, or a
  * request to another origin, fails the test.
  */
-export function useDashboard() {
+export function useDashboard(options: Parameters<typeof useLab>[0] = { nodes: 1 }) {
   const now = {} as { browser: Browser; served: Dashboard; page: Page };
   const started: Dashboard[] = [];
   const complaints: string[] = [];
@@ -27,7 +27,7 @@ export function useDashboard() {
     await now.browser?.close();
     for (const each of started) await each.stop();
   });
-  const fixture = useLab({ nodes: 1 });
+  const fixture = useLab(options);
 
   /** Starts `creel dashboard`. `words` are options that select a daemon other than the node's. */
   async function start(words?: string[], env?: NodeJS.ProcessEnv): Promise<Dashboard> {
@@ -69,6 +69,19 @@ export function useDashboard() {
       await now.page.getByRole("dialog").getByText(plan).first().waitFor();
       await press(name);
       await now.page.getByRole("dialog").waitFor({ state: "detached" });
+    },
+    /** As `confirm`, for an action whose dialog follows it: waits for its success, and opens the result. */
+    async complete(name: string, plan: string | RegExp): Promise<void> {
+      const dialog = now.page.getByRole("dialog");
+      await dialog.getByText(plan).first().waitFor();
+      await press(name);
+      await dialog
+        .locator(".failure, .state:text-matches('^(succeeded|failed)$')")
+        .waitFor({ timeout: 300_000 });
+      assert.match(String(await dialog.locator(".plan").textContent()), /^succeeded/);
+      await screenshot(now.page, `${name} succeeded`);
+      await dialog.getByRole("link").click();
+      await dialog.waitFor({ state: "detached" });
     },
     async assertAccessible(): Promise<void> {
       const { page } = now;

@@ -17,7 +17,8 @@ import { until } from "../../src/wait.ts";
 const MARKUP = "<img src=x onerror=alert(1)>";
 
 describe("creel dashboard", () => {
-  const { fixture, now, start, open, view, shows, press, confirm, assertAccessible } = useDashboard();
+  const { fixture, now, start, open, view, shows, press, confirm, complete, assertAccessible } =
+    useDashboard();
   let admin: Dashboard;
   let page: Page;
   const cli = () => creel(fixture.lab);
@@ -255,12 +256,15 @@ describe("creel dashboard", () => {
     await confirm("Scale", ": 1 created, 2 kept");
     await shows("3 of 3 running");
     await press("Roll back shop_web");
-    await confirm("Roll back", /1 stopped/);
-    await shows("2 of 2 running");
+    await confirm("Roll back", "Label other: removed");
     await until("the end of the rollback", async () => {
       const state = await cli().ok("service", "inspect", "-f", "{{.UpdateStatus.State}}", "shop_web");
       return state.trim() === "rollback_completed";
     });
+    await press("Scale shop_web");
+    await page.getByLabel("Replicas").fill("2");
+    await confirm("Scale", /1 stopped/);
+    await shows("2 of 2 running");
     const before = (await tasks()).map(({ ID }) => ID);
     await press("Restart shop_web");
     await confirm("Restart", /2 replaced/);
@@ -270,7 +274,7 @@ describe("creel dashboard", () => {
     );
     await view("nodes/node1");
     await press("Drain node1");
-    await confirm("Drain anyway", /2 unschedulable/);
+    await complete("Drain anyway", /2 unschedulable/);
     await press("Activate node1");
     await confirm("Activate", /shop_web/);
     await until("the tasks run again", async () => (await tasks()).length === 2);

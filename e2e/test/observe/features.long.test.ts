@@ -12,7 +12,7 @@ import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 
 describe("alerts, metrics and the dashboard", () => {
-  const { fixture, view, shows, press, confirm, assertAccessible } = useDashboard();
+  const { fixture, view, shows, press, confirm, complete, assertAccessible } = useDashboard();
   let hooks: Webhooks;
   const cli = () => creel(fixture.lab);
   const file = (name: string, text: string) => {
@@ -62,6 +62,8 @@ describe("alerts, metrics and the dashboard", () => {
     await shows("blog_web: environment.THEME");
     await press("Roll back blog to deployment 1");
     await confirm("Roll back", /1 replaced/);
+    await shows("blog #3");
+    await view("stacks/blog");
     await shows("rollback to deployment 1");
     await assertAccessible();
     const variables = () =>
@@ -181,10 +183,10 @@ describe("alerts, metrics and the dashboard", () => {
     assertValidMetrics(await metrics());
     await view("volumes");
     await press("Restore data");
-    await confirm("Restore", /restart with backup \w{8} from/);
+    await complete("Restore", /gets backup \w{8} from/);
     await shows(/restored on node1 from backup/);
     await press("Back up data");
-    await confirm("Back up", /is backed up together with/);
+    await complete("Back up", /is backed up together with/);
     await until(
       "the backup",
       async () => (await cli().ok("backup", "ls", "-q")).split("\n").length === 2,

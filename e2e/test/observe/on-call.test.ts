@@ -167,7 +167,7 @@ describe("the dashboard on a phone", () => {
     for (const address of ["deployments", `stacks/${STACK}`]) await reach(address, rollback);
     await begin(`deployments/${STACK}/1`, rollback);
     await confirm("Roll back", /1 replaced/);
-    await view(`deployments/${STACK}/4`);
+    await page.getByRole("heading", { name: `${STACK} #4` }).waitFor();
     await page.locator(".heading").getByText("completed").waitFor();
     await page.getByRole("link", { name: "deployment 1" }).waitFor();
     assert.match(

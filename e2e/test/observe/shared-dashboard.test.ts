@@ -29,7 +29,9 @@ type Name = keyof typeof ROLES;
 /** The REST routes that the address serves, under /api. */
 const READS =
   `/creel/why /creel/stats/history /creel/deployments /creel/projects /services /creel/routes /creel/jobs
-  /creel/plan/failures /creel/volumes /creel/backups /creel/operations`.split(/\s+/);
+  /creel/plan/failures /creel/volumes /creel/backups /creel/backups/snapshots /creel/operations /creel/procedures`.split(
+    /\s+/,
+  );
 
 /** The method and path of each REST route, from the contract and the handlers. */
 function routeTable(): string[][] {

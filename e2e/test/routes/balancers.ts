@@ -169,11 +169,16 @@ export function balancers(edge: Edge): void {
       try {
         await readiness(edge.addresses[1], 200);
         await until("the plan tells of the wait", async () => /first waits 30 s/.test(await post("plan")));
-        const applied = post("apply", JSON.parse(await post("plan")).Version);
+        const applied = await post("apply", JSON.parse(await post("plan")).Version);
         await readiness(edge.addresses[1], 503);
         assert.equal(await node("Spec.Availability"), "active");
-        assert.deepEqual(JSON.parse(await applied), { Warnings: [] });
-        assert.equal(await node("Spec.Availability"), "drain");
+        assert.match(JSON.parse(applied).Procedure, /^drain-/);
+        await until(
+          "node2 is drained",
+          async () => (await node("Spec.Availability")) === "drain",
+          120_000,
+          1_000,
+        );
       } finally {
         await stop();
       }

@@ -1,6 +1,9 @@
 // What an update takes over from the service as it is stored.
+
+import { isEnabled, ROLLBACK_TARGETS } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
+import { rollbackSpecOf } from "@creel/shared/rollback";
 import { isSameTask, specDifferences } from "@creel/shared/spec-differences";
 import { replicasIn, withReplicas } from "../state/feature-state/scaling-rule.ts";
 import {
@@ -25,6 +28,24 @@ export function withStoredNotation(spec: ServiceSpec, stored: ServiceSpec): Serv
     task: isSameTask(spec.task, stored.task) ? stored.task : spec.task,
     endpoint: isSameEndpoint ? endpoint : spec.endpoint,
   };
+}
+
+/** What a rollback that skips scaling restores after a change to `next`. Undefined if that is the previous spec. */
+export function keptRollbackTarget(
+  view: StoreView,
+  service: Service,
+  next: ServiceSpec,
+  isRollback: boolean,
+): Service["rollbackTarget"] {
+  if (!isEnabled(ROLLBACK_TARGETS, view)) return undefined;
+  const { spec } = service;
+  const keepsVersion =
+    isSameTask(next.task, spec.task, ["forceUpdate"]) &&
+    specDifferences({ ...next, task: spec.task }, spec).every(
+      (field) => field === "Mode.Replicated.Replicas",
+    );
+  if (keepsVersion) return { spec: rollbackSpecOf(service, true) };
+  return isRollback ? { spec: undefined } : undefined;
 }
 
 /**

@@ -21,7 +21,7 @@ import {
   withRequestedPorts,
 } from "../state/store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
-import { keptUpdateState, withStoredNotation } from "./kept-parts.ts";
+import { keptRollbackTarget, keptUpdateState, withStoredNotation } from "./kept-parts.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { AdjustedSpec, Proposal, RequestContext } from "./proposal.ts";
 import { hasPinnedRevisions, pinReferences, withRevisionsOf } from "./references.ts";
@@ -58,13 +58,13 @@ export function updateService(request: UpdateService, context: RequestContext): 
   const existing = view.service(request.id);
   if (!existing) throw new CreelError("no_such_service", { id: request.id });
   if (request.version !== existing.meta?.version) throw new CreelError("out_of_sequence");
-  const requested = request.rollback ? restoredSpec(existing) : request.spec;
+  const requested = request.rollback ? restoredSpec(existing, request.skipScaling) : request.spec;
   if (!requested)
     throw invalid(
       request.rollback ? `service ${request.id} does not have a previous spec` : "spec is missing",
     );
   checkServiceSpec(requested);
-  checkServiceTemplates(requested, [existing.spec, existing.previousSpec]);
+  checkServiceTemplates(requested, [existing.spec, existing.previousSpec, existing.rollbackTarget?.spec]);
   if (requested.name !== existing.spec?.name) {
     throw new CreelError("unsupported", { message: "renaming services is not supported" });
   }
@@ -89,6 +89,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
     spec: resolved,
     previousSpec: existing.spec,
     ...kept,
+    rollbackTarget: keptRollbackTarget(view, existing, resolved, request.rollback),
     scaling,
     stopped: undefined,
   };

@@ -141,8 +141,9 @@ function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret)
   for (const service of servicesUsing(view, kind, object.id)) {
     for (const revision of pinnedRevisions(kind, service.spec, object.id)) used.add(revision);
     // a rollback restores a program together with the value that was deployed for it
-    if (!isSameServiceSpec(service.spec, service.previousSpec))
-      for (const revision of pinnedRevisions(kind, service.previousSpec, object.id)) used.add(revision);
+    for (const earlier of [service.previousSpec, service.rollbackTarget?.spec])
+      if (!isSameServiceSpec(service.spec, earlier))
+        for (const revision of pinnedRevisions(kind, earlier, object.id)) used.add(revision);
     for (const task of view.recordsOfService(service.id)) {
       if (isFinished(task)) continue;
       for (const ref of kind.refs(task.spec)) if (ref.id === object.id) used.add(ref.revision);

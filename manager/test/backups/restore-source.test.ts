@@ -7,6 +7,7 @@ import { shrinkWarning } from "../../src/features/backups/nearly-empty.ts";
 import type { Catalog, ReceiverReport } from "../../src/features/backups/plan/catalog.ts";
 import { isNewerThanRecoveredState } from "../../src/features/backups/plan/newer-data.ts";
 import { planVolume, requireNewest } from "../../src/features/backups/plan/planner.ts";
+import { describeRestore, requirePlanned } from "../../src/features/backups/plan/preview.ts";
 import { type RestoreRequest, restoreOf } from "../../src/features/backups/restore.ts";
 import { keptCopyRisks } from "../../src/features/kept-copies/report.ts";
 import { DataCluster, type Fields } from "../support/data-cluster.ts";
@@ -62,6 +63,25 @@ describe("a restore", () => {
   const onTwoNodes = (): void => {
     for (const node of ["n1", "n3"]) cluster.run(`on-${node}`, node, [FILES]);
   };
+
+  it("keeps to its plan while the WAL grows, but not with another source or a second time", () => {
+    catalog = { ...catalog, snapshots: [base(1_000)], pieces: [wal(3_000)] };
+    const planned = describeRestore(cluster.view, operation());
+    assert.partialDeepStrictEqual(planned.Volumes, [
+      { Snapshot: "b1000", ReplaysUntil: "1970-01-01T00:00:03.000Z" },
+    ]);
+    const start = (request = {}) => requirePlanned(cluster.view, operation(request), planned.Version);
+    catalog.pieces = [wal(4_000, { to: 200 })];
+    assert.equal(start().replay?.until, 4_000);
+    assert.throws(() => start({ Snapshot: "b1000" }), { code: "out_of_sequence" });
+    catalog.snapshots.push(backup(5_000));
+    assert.throws(start, { code: "out_of_sequence" });
+    catalog.snapshots.pop();
+    cluster.operation({ volumes: [{ name: "other" }] });
+    start();
+    cluster.operation();
+    assert.throws(start, { code: "out_of_sequence" });
+  });
 
   describe("while the latest backup is nearly empty", () => {
     const [from, last] = [backup(1_000, { bytes: 5e6 }), backup(2_000, { bytes: 12 })];

@@ -192,8 +192,27 @@ export const RestoreVolumeSchema = Type.Object({
   AcceptLoss: maybe(Type.Boolean()),
   /** The restore fails if the volume's node comes back with the data before it is replaced. */
   OnlyIfLost: maybe(Type.Boolean()),
+  /** The `Version` of its plan. The restore fails if it would use other data or another node, or if it has been started before. */
+  IfVersion: maybe(Type.Integer({ minimum: 0 })),
 });
 export type RestoreVolumeRequest = Static<typeof RestoreVolumeSchema>;
+
+/** What a restore would do. Times are RFC 3339. */
+export interface RestorePlan {
+  /** The host name of the node that gets the data. */
+  Node: string;
+  /** The requested volume, and those that are restored with it. */
+  Volumes: {
+    Name: string;
+    /** The id of the backup; absent for a standby copy. */
+    Snapshot?: string;
+    Time: string;
+    /** If WAL is replayed: how far it reaches so far. The restore also replays what is added until then. */
+    ReplaysUntil?: string;
+  }[];
+  Warnings: string[];
+  Version: number;
+}
 
 /** A point-in-time recovery from a continuous backup. */
 export const RestoreToTimeSchema = Type.Object({

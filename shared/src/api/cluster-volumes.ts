@@ -5,6 +5,7 @@ import type {
   BackupStatus,
   ClusterVolumeState,
   InitBackupsRequest,
+  RestorePlan,
   RestoreToTimeSchema,
   RestoreVolumeRequest,
   RunBackupsSchema,
@@ -144,6 +145,8 @@ export interface ClusterVolumeApi {
   "POST /creel/backups/prune": { response: OperationsStarted };
   /** Starts a restore. */
   "POST /creel/backups/restore": { body: RestoreVolumeRequest; response: OperationsStarted };
+  /** Shows which data a restore would use (dry run). */
+  "POST /creel/backups/restore/plan": { body: RestoreVolumeRequest; response: RestorePlan };
   /** Starts a point-in-time recovery of a database. */
   "POST /creel/backups/restore-to-time": {
     body: Static<typeof RestoreToTimeSchema>;

@@ -1,4 +1,6 @@
 // Messages between the dashboard page and `creel dashboard`, other than REST API responses.
+
+import type { RestorePlan } from "./backups.ts";
 import type { OverviewChanges } from "./overview.ts";
 import type { PlanResponse } from "./plan.ts";
 import type { Unconfirmed } from "./status.ts";
@@ -15,7 +17,9 @@ export const READ_CALLS = [
   "GET /creel/plan/failures",
   "GET /creel/volumes",
   "GET /creel/backups",
+  "GET /creel/backups/snapshots",
   "GET /creel/operations",
+  "GET /creel/procedures",
 ] as const;
 
 /** The number of past log lines that are shown initially. */
@@ -78,25 +82,40 @@ export interface Action {
     | "kill-jobs"
     | "run"
     | "drain"
+    | "cancel-drain"
     | "activate"
     | "backup"
     | "restore";
-  /** The id of a service or node, or the name of a stack or volume. */
+  /** The id of a service, node or drain, or the name of a stack or volume. */
   ID: string;
   /** The host name of the volume's node, if several nodes have a volume of that name. */
   From?: string;
+  /** The id of the backup to restore; absent: the newest data. */
+  Snapshot?: string;
   /** The number of the deployment to roll back to, or to cancel. */
   To?: number;
   Replicas?: number;
-  /**
-   * The object version, or the stack's latest deployment, that the plan was based on. The action is rejected if it has changed.
-   */
+  /** Of its plan. The action is rejected if the plan is outdated, as it is once the action has been applied. */
   Version?: number;
 }
 
 export interface PlannedChange {
   Plan?: PlanResponse;
-  /** A description of the effect, for an action without a plan. */
+  Restore?: RestorePlan;
+  /** A description of the effect. */
   Text?: string;
+  /** What a service's rollback changes. */
+  Differences?: string[];
   Version: number;
+}
+
+/** The response to an action, which names the work that it has started. */
+export interface AppliedChange {
+  Warnings: string[];
+  /** The id of a drain. */
+  Procedure?: string;
+  /** The ids of backups or restores. */
+  Operations?: string[];
+  /** The number of a stack's new deployment. */
+  Deployment?: number;
 }

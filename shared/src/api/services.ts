@@ -86,6 +86,14 @@ export interface PolicyFact {
   Guess: boolean;
 }
 
+type RollbackQuery = {
+  /**
+   * Creel extension: the previous spec is the one from before the last change that did more than scale, with the current replica
+   * count. There is none after a rollback.
+   */
+  skipScaling?: boolean;
+};
+
 /** The REST routes of services. */
 export interface ServiceApi {
   "GET /services": {
@@ -99,9 +107,11 @@ export interface ServiceApi {
     response: ServiceNotes & { ID: string };
     status: 201;
   };
-  "GET /services/:id": { query: { insertDefaults?: boolean }; response: Service };
+  "GET /services/:id": { query: RollbackQuery & { insertDefaults?: boolean }; response: Service };
   "POST /services/:id/update": {
-    query: VersionQuery & ImageQuery & { rollback?: "previous"; registryAuthFrom?: "spec" | "previous-spec" };
+    query: VersionQuery &
+      ImageQuery &
+      RollbackQuery & { rollback?: "previous"; registryAuthFrom?: "spec" | "previous-spec" };
     body: ServiceBody;
     response: ServiceNotes;
   };

@@ -64,6 +64,9 @@ export const SPARED_TASKS: Feature = {
 /** `Recovery.blocks_outgoing`, which older nodes would ignore. Such a rehearsal starts at this level, so that none can join. */
 export const ISOLATED_REHEARSALS: Feature = { what: "blocking a rehearsal's outgoing traffic", level: 7 };
 
+/** `Service.rollback_target` */
+export const ROLLBACK_TARGETS: Feature = { what: "skipping scaling in a rollback", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

@@ -2,6 +2,7 @@ import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shar
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { manualScaleWarning } from "@creel/shared/policy";
+import { describeRollback } from "@creel/shared/rollback";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -104,6 +105,13 @@ export function rollback(command: Command, bind: Bind): void {
 
 async function rollBackService(context: Context, name: string, o: Options, service: Service): Promise<void> {
   showNotes(context, await postUpdate(context, service, service.Spec, { rollback: "previous" }), o);
+  if (service.PreviousSpec && !o.quiet)
+    context.warn(
+      [
+        `Restoring the previous spec of ${name}`,
+        ...describeRollback(service.Spec, service.PreviousSpec),
+      ].join("\n  "),
+    );
   context.print(name);
   await waitFor(context, [service.ID], { ...o, rollback: true });
 }

@@ -3,6 +3,7 @@ import { type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf, policyOf } from "@creel/shared/policy";
+import { rollbackSpecOf } from "@creel/shared/rollback";
 import { restartsBefore } from "../../orchestration/loops/restart-policy.ts";
 import {
   conditionText,
@@ -114,7 +115,7 @@ function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSum
     Labels: spec?.labels ?? {},
     Addresses: addressesOf(policyOf(spec).routes).slice(0, 16),
     MemoryLimit: spec.task.limits?.memory || undefined,
-    CanRollBack: service.previousSpec !== undefined,
+    CanRollBack: rollbackSpecOf(service, true) !== undefined,
     UpdatedAt: new Date(meta?.updatedAt ?? 0).toISOString(),
   };
 }

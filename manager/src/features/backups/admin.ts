@@ -4,6 +4,7 @@ import type {
   BackupSnapshot,
   BackupStatus,
   InitBackupsRequest,
+  RestorePlan,
   SettingsChange,
 } from "@creel/shared/api/backups";
 import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
@@ -37,6 +38,7 @@ import { backupStatus, describeOperation, describeSnapshot, describeVolumes } fr
 import { downNodeOf } from "./down-nodes.ts";
 import { instancesNamed, recordedInstances } from "./inventory.ts";
 import { readCatalog } from "./plan/catalog.ts";
+import { describeRestore, requirePlanned } from "./plan/preview.ts";
 import { standbyFor } from "./plan/standby.ts";
 import { requireWritableRepository } from "./recovery.ts";
 import {
@@ -223,16 +225,29 @@ export class VolumeAdmin {
   /** `request.Node` is a node's id. `at`: a time, as users write it. */
   async restore(request: RestoreRequest, at?: string): Promise<OperationsStarted> {
     const plan = await this.planRestore(request, at);
-    return await this.#start((view) => [plan(view)]);
+    return await this.#start((view) => [requirePlanned(view, plan(view), request.IfVersion)]);
   }
 
-  /** Aborts a stalled operation, reads the backup catalog, and returns a function that builds the restore for a store view. */
-  async planRestore(request: RestoreRequest, at?: string): Promise<(view: StoreView) => Operation> {
+  async previewRestore(request: RestoreRequest): Promise<RestorePlan> {
+    const plan = await this.planRestore(request, undefined, false);
+    const view = await this.#view();
+    return describeRestore(view, plan(view));
+  }
+
+  /**
+   * Reads the backup catalog, and returns a function that builds the restore for a store view. `supersedes` aborts a stalled
+   * operation first; a restore that follows a plan never does, since that may be its own first attempt.
+   */
+  async planRestore(
+    request: RestoreRequest,
+    at?: string,
+    supersedes = typeof request.IfVersion !== "number",
+  ): Promise<(view: StoreView) => Operation> {
     const { peers, clock } = this.#manager;
     const before = await this.#view();
     const time = at === undefined ? 0 : parseTime(at, requireConfig(before).timeZone);
     request.To ||= directoryInPlaceOf(before, request.Volume);
-    await this.#abortStalled(request.To || request.Volume);
+    if (supersedes) await this.#abortStalled(request.To || request.Volume);
     const standby = standbyFor(before, request, time);
     const nothing: Listing = { snapshots: [], pieces: [] };
     const list = async (): Promise<Listing> => {

@@ -15,8 +15,13 @@ import { factsIn } from "@creel/shared/service-facts";
 import { type StoreView, stackOf } from "../../state/store/mod.ts";
 
 /** Rejects a spec with a new label error. A service may keep, or roll back to, labels that an earlier release accepted. */
-export function admit(spec: ServiceSpec, existing?: Partial<Pick<Service, "spec" | "previousSpec">>): void {
-  const earlier = [existing?.spec, existing?.previousSpec].filter((each) => each !== undefined);
+export function admit(
+  spec: ServiceSpec,
+  existing?: Partial<Pick<Service, "spec" | "previousSpec" | "rollbackTarget">>,
+): void {
+  const earlier = [existing?.spec, existing?.previousSpec, existing?.rollbackTarget?.spec].filter(
+    (each) => each !== undefined,
+  );
   const isRefused = ({ kind, section }: Issue): boolean => {
     if (!section || (kind !== "error" && kind !== "conflict")) return false;
     return !earlier.some(

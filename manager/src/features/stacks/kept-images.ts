@@ -97,7 +97,9 @@ async function removeOldImages(view: StoreView, peers: NodeConnector, signal: Ab
   const byStack = Map.groupBy(view.list(DEPLOYMENTS), ({ stack }) => stack);
   const needed = {
     histories: [...byStack].map(([stack, history]) => ({ stack, images: imagesOf(view, history) })),
-    inUse: serviceImages(view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec])),
+    inUse: serviceImages(
+      view.services().flatMap((each) => [each.spec, each.previousSpec, each.rollbackTarget?.spec]),
+    ),
   };
   const call = nodeCaller<StackResourcesServer>({ peers }, StackResourcesService, TIMEOUT_MS.remove);
   await Promise.all(

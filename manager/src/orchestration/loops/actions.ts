@@ -9,6 +9,7 @@ import {
   TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { rollbackSpecOf } from "@creel/shared/rollback";
 import { withKeptReplicas } from "../../state/feature-state/scaling-rule.ts";
 import { inBatches, type TaskRecord } from "../../state/store/mod.ts";
 
@@ -62,7 +63,8 @@ export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
 }
 
 /** The spec that a rollback restores: the previous one, with `rolledBackFrom` set and the autoscaled replica count preserved. */
-export function restoredSpec({ spec, previousSpec }: Service): ServiceSpec | undefined {
+export function restoredSpec(service: Service, skipScaling = false): ServiceSpec | undefined {
+  const [spec, previousSpec] = [service.spec, rollbackSpecOf(service, skipScaling)];
   if (!previousSpec) return undefined;
   const image = spec?.task?.container?.image;
   const restored = withKeptReplicas(previousSpec, spec);

@@ -127,6 +127,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
     spec: sameTask ? { ...spec, task: existing.spec.task } : spec,
     specVersion: sameVersion ? existing.specVersion : tx.index,
     previousSpec: service.previousSpec,
+    rollbackTarget: service.rollbackTarget,
     scaling: service.scaling,
     stopped: service.stopped,
     startedAt: service.startedAt,

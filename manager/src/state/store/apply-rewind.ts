@@ -9,7 +9,7 @@ const TIMES = new Set(
   "createdAt updatedAt runningSince at since startedAt completedAt endedAt lastExecution".split(" "),
 );
 /** These fields contain user-defined keys, or times from other machines' clocks. */
-const SKIPPED = new Set(["spec", "previousSpec", "description"]);
+const SKIPPED = new Set(["spec", "previousSpec", "rollbackTarget", "description"]);
 
 type TimeMap = (time: Millis) => Millis;
 

@@ -74,6 +74,8 @@ function repin(
     spec: { ...service.spec, task },
     specVersion: tx.index,
     previousSpec: undone ? undefined : service.spec,
+    // a rollback must not undo the rotation
+    rollbackTarget: undefined,
     updateStatus: undone ? rollbackStatus(tx, `${kind} ${spec?.name}`, rotation) : undefined,
   });
 }

@@ -117,9 +117,14 @@ function unusedValues(view: StoreView, timer: Timer) {
   const values = view.list(STACK_VALUES);
   if (values.length === 0) return [];
   const contents = view.list(DEPLOYMENTS).flatMap(({ content, before }) => [content, before]);
-  const specs = view.services().flatMap(({ id, spec, previousSpec }) => {
+  const specs = view.services().flatMap(({ id, spec, previousSpec, rollbackTarget }) => {
     const unfinished = view.recordsOfService(id).filter((task) => !isFinished(task));
-    return [spec.task, previousSpec?.task, ...new Set(unfinished.map((task) => task.spec))];
+    return [
+      spec.task,
+      previousSpec?.task,
+      rollbackTarget?.spec?.task,
+      ...new Set(unfinished.map((task) => task.spec)),
+    ];
   });
   const used = new Set([
     ...contents.flatMap((id) => [id, ...valuesOf(contentOf(view, id))]),

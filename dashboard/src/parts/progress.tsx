@@ -1,0 +1,68 @@
+// The progress of the actions that take long. The managers carry them out, so they continue when the dialog is closed.
+import { useState } from "preact/hooks";
+import { href } from "../address.ts";
+import { apply } from "../api.ts";
+import { withLocalTimes } from "../format.ts";
+import { useRead } from "../use-read.ts";
+import { Note, State } from "./basics.tsx";
+
+const POLL_MS = 1_000;
+
+function Step({ state = "running", message = "" }: { state?: string; message?: string }) {
+  return (
+    <div>
+      <State is={state === "running" ? "in progress" : state} />
+      <p>{withLocalTimes(message)}</p>
+    </div>
+  );
+}
+
+/** The link may lead to the current page, so it closes the dialog itself. */
+function ResultLink({ to, children }: { to: string; children: string }) {
+  return (
+    <a href={to} onClick={(event) => event.currentTarget.closest("dialog")?.close()}>
+      {children}
+    </a>
+  );
+}
+
+export function DrainProgress({ id, nodeId }: { id: string; nodeId: string }) {
+  const { value, error } = useRead("GET /creel/procedures", undefined, POLL_MS);
+  const [refusal, setRefusal] = useState<string>();
+  const drain = value?.find(({ ID }) => ID === id);
+  const cancel = () =>
+    apply({ Kind: "cancel-drain", ID: id, Version: 0 }).then(
+      () => setRefusal(undefined),
+      ({ message }: Error) => setRefusal(`The drain was not cancelled: ${message}`),
+    );
+  const message =
+    drain?.State === "succeeded" ? "The node is drained, and its tasks move to the others." : drain?.Message;
+  return (
+    <>
+      <Step state={drain?.State} message={message} />
+      <Note>{refusal ?? error}</Note>
+      <p class="verdicts">
+        {drain?.State === "running" && drain.Step === "traffic" && (
+          <button type="button" onClick={cancel}>
+            Cancel the drain
+          </button>
+        )}
+        <ResultLink to={href("nodes", nodeId)}>Show the node</ResultLink>
+      </p>
+    </>
+  );
+}
+
+export function OperationProgress({ ids, volume }: { ids: string[]; volume: string }) {
+  const { value, error } = useRead("GET /creel/operations", undefined, POLL_MS);
+  return (
+    <>
+      {ids.map((id) => {
+        const operation = value?.find(({ ID }) => ID === id);
+        return <Step key={id} state={operation?.State} message={operation?.Message} />;
+      })}
+      <Note>{error}</Note>
+      <ResultLink to={`${href("volumes")}?q=${encodeURIComponent(volume)}`}>Show the volume</ResultLink>
+    </>
+  );
+}
