@@ -100,11 +100,9 @@ export async function applyAction({ client, author }: Backend, action: Action): 
   }
   if (CANCEL_TEXTS[action.Kind]) {
     const body = { Number: action.To, KillJobs: action.Kind === "kill-jobs", Author: author };
-    const { Warnings } = await client.call("POST /creel/stacks/:name/cancel", {
-      params: { name: action.ID },
-      body,
-    });
-    return { Warnings };
+    await client.call("POST /creel/stacks/:name/cancel", { params: { name: action.ID }, body });
+    // its warnings only say what happens to the jobs, as the plan did
+    return { Warnings: [] };
   }
   if (action.Kind === "cancel-drain") {
     await client.call("POST /creel/procedures/:id/cancel", { params: { id: action.ID } });
