@@ -14,6 +14,7 @@ export interface Workstation {
   folder: string;
   commitOf(folder: string): Promise<Commit | undefined>;
   repositoryOf(folder: string): string | undefined;
+  treeOf(path: string): string | undefined;
 }
 
 /** The context that is passed to a command's action. */

@@ -16,6 +16,8 @@ export interface StackEnvironment {
   publish?: string[] | undefined;
   /** Services with both `build` and `image` are built. */
   alwaysBuilds?: boolean | undefined;
+  /** The build arguments in which an image that is promoted to it may differ. */
+  irrelevantBuildArgs?: string[] | undefined;
   /** As with `--with-registry-auth`. */
   sendsLogin?: boolean | undefined;
   /** `creel init` has written its file. */

@@ -202,7 +202,8 @@ volumes:
   web: {image: app, depends_on: {db: {}, worker: {}, migrate: {condition: service_completed_successfully}}}
   worker: {image: app}
   migrate: {image: job}
-  db: {image: "${image}"}`,
+  db: {image: "${image}", volumes: ["data:/data"]}
+volumes: {data: {}}`,
       );
     const digests = () =>
       ["web", "worker", "migrate", "db"]

@@ -171,7 +171,7 @@ describe("when outside calls fail,", () => {
     assert.equal(await deploy(), "");
     await creel(down);
     assert.equal(await deploy(), "");
-    useProject('db: {image: db, volumes: ["data:/a", /b]}\n  web: {image: app}');
+    useProject('db: {image: db, volumes: ["data:/a", /b, "./new:/c"]}\n  web: {image: app}');
     assert.equal(await deploy(), "");
     useProject("new: {image: db}\n  dump: {image: tool, volumes_from: [new]}");
     assert.match(await deploy(), /new: .*VOLUME.*--resolve-image never/);

@@ -1,7 +1,5 @@
 // Examples for what random histories do not reach: builds, mounted paths, and reports of health.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { Cluster } from "./histories/cluster.ts";
 import { parseHistory } from "./histories/history.ts";
@@ -23,59 +21,91 @@ async function succeed(cluster: Cluster, steps: string): Promise<void> {
   assert.equal(exitCode, 0, output);
 }
 
-const containerOf = ({ world }: Cluster) => world.view()?.serviceByName("shop_web")?.spec.task.container;
-
-/** A test of a known bug. `holds` returns whether the behaviour is right, and throws only if its set-up fails. */
-function expectedToFail(title: string, holds: () => Promise<boolean>): void {
-  it(`expected to fail: ${title}`, async () => {
-    assert.equal(await holds(), false, "it holds: make it an ordinary test");
-  });
-}
+const containerOf = ({ world }: Cluster, key = "web") =>
+  world.view()?.serviceByName(`shop_${key}`)?.spec.task.container;
 
 describe("a complete deployment runs its release:", function () {
   this.timeout(60_000);
 
-  expectedToFail("a service with build and image is built again, if up has built its tag", async () => {
+  it("a service with build and image is built again, if up has built its tag", async () => {
     const stackTags = { add: async () => {}, forget: async () => {}, has: async () => true };
     using cluster = new Cluster(1, ONE_NODE, { stackTags });
     await cluster.world.setUp();
     await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up`);
     await succeed(cluster, "alice: edit web build=. \n alice: creel up --no-build");
-    const { output } = await run(cluster, "alice: edit web \n alice: creel up");
-    return output.includes("Building web");
+    assert.match((await run(cluster, "alice: edit web \n alice: creel up")).output, /Building web/);
   });
 
-  expectedToFail(
-    "--pull always runs the registry's image, although a node has built a newer one",
-    async () => {
-      const digest = `sha256:${"b".repeat(64)}`;
-      const image = ResolveReply.fromPartial({
-        digest,
-        imageIds: [digest],
-        createdNanos: `${Date.UTC(2026)}000000`,
-      });
-      const built = { node: "node1", image, since: 1, tagged: true, pulled: false, onWorker: false };
-      using cluster = new Cluster(1, ONE_NODE, { findImages: async () => ({ found: [built], silent: [] }) });
-      await cluster.world.setUp();
-      await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up --pull=always`);
-      return containerOf(cluster)?.image !== `${IMAGE}@${digest}`;
-    },
-  );
+  it("--pull always runs the registry's image, although a node has built a newer one", async () => {
+    const digest = `sha256:${"b".repeat(64)}`;
+    const image = ResolveReply.fromPartial({
+      digest,
+      imageIds: [digest],
+      createdNanos: `${Date.UTC(2026)}000000`,
+    });
+    const built = { node: "node1", image, since: 1, tagged: true, pulled: false, onWorker: false };
+    using cluster = new Cluster(1, ONE_NODE, { findImages: async () => ({ found: [built], silent: [] }) });
+    await cluster.world.setUp();
+    await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up`);
+    assert.equal(containerOf(cluster)?.image, `${IMAGE}@${digest}`);
+    const { exitCode, digests } = await run(cluster, "alice: creel up --pull=always");
+    assert.deepEqual([exitCode, containerOf(cluster)?.image], [0, `${IMAGE}@${digests[IMAGE]}`]);
+  });
 
-  expectedToFail(
-    "a release from another machine does not leave the server's older code mounted",
-    async () => {
-      using cluster = new Cluster(1, ONE_NODE);
-      await cluster.world.setUp();
-      await succeed(cluster, "alice: edit web image=app:1 volumes=.:/app \n node1: creel up");
-      assert.equal(containerOf(cluster)?.mounts[0]?.type, "bind");
-      const { exitCode } = await run(cluster, "alice: edit web image=app:2 \n alice: creel up");
-      const { type, source = "" } = containerOf(cluster)?.mounts[0] ?? {};
-      return (
-        exitCode !== 0 || type !== "bind" || readFileSync(join(source, "code.txt"), "utf8") === "commit 2"
-      );
-    },
-  );
+  it("another's image stays on its data, with the services that share it, until the command names one", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    await succeed(cluster, `alice: edit files image=${IMAGE} volumes=data:/data \n alice: creel up`);
+    const first = containerOf(cluster, "files")?.image;
+    const { exitCode, output } = await run(cluster, `registry: push ${IMAGE} \n alice: creel up`);
+    assert.equal(exitCode, 1);
+    assert.match(output, /Keeping the current image .* shop_files.*nothing was deployed/s);
+    await succeed(cluster, "alice: creel up --pull=missing");
+    await succeed(cluster, `alice: edit web image=${IMAGE} depends_on=files \n alice: creel up`);
+    assert.deepEqual([containerOf(cluster)?.image, containerOf(cluster, "files")?.image], [first, first]);
+    await succeed(cluster, "alice: creel up web");
+    assert.notEqual(containerOf(cluster)?.image, first);
+    assert.equal(containerOf(cluster, "files")?.image, containerOf(cluster)?.image);
+  });
+
+  it("a database moves only for its own sake", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    await succeed(
+      cluster,
+      "alice: edit db image=postgres:17 volumes=data:/data \n alice: edit web image=postgres:17 depends_on=db \n alice: creel up",
+    );
+    const first = containerOf(cluster, "db")?.image;
+    await succeed(cluster, "registry: push postgres:17 \n alice: creel up web");
+    assert.equal(containerOf(cluster, "db")?.image, first);
+    await succeed(cluster, "alice: creel up db");
+    assert.notEqual(containerOf(cluster, "db")?.image, first);
+  });
+
+  it("a registry's outage blocks only the release of your own image", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up`);
+    const first = containerOf(cluster)?.image;
+    const refused = await run(cluster, "registry: stop \n alice: edit web user=1 \n alice: creel up web");
+    assert.match(refused.output, /cannot pull .*--pull missing.*Nothing was deployed/s);
+    assert.deepEqual([refused.exitCode, containerOf(cluster)?.user], [1, ""]);
+    await succeed(cluster, "alice: creel up web --pull=missing");
+    await succeed(cluster, "alice: edit web user=2 \n alice: creel up");
+    assert.deepEqual([containerOf(cluster)?.image, containerOf(cluster)?.user], [first, "2"]);
+  });
+
+  it("a release from another machine does not leave the server's older code mounted", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    await succeed(cluster, "alice: edit web image=app:1 volumes=.:/app \n node1: creel up");
+    assert.equal(containerOf(cluster)?.mounts[0]?.type, "bind");
+    await succeed(cluster, "alice: creel up");
+    const { exitCode, output } = await run(cluster, "alice: edit web image=app:2 \n alice: creel up");
+    assert.equal(exitCode, 1);
+    assert.match(output, /other files than your commit has\nRun git pull and creel up on that node/);
+    assert.match(containerOf(cluster)?.image ?? "", /^app:1@/);
+  });
 });
 
 describe("a database whose node was removed by force starts over", function () {

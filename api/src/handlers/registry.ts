@@ -6,8 +6,10 @@ import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, integer, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth, toRegistryAuth } from "../http/registry-auth.ts";
 import type { RestTable } from "../http/rest-table.ts";
+import { isFromUp } from "../images/from-up.ts";
 import { identicalDigests } from "../images/identical-images.ts";
 import { builtAt, resolveImage } from "../images/image-digest.ts";
+import { needsLogin } from "../images/private-images.ts";
 import type { RecentLookups } from "../images/recent-lookups.ts";
 import { storedCredentials, withCredentials } from "../images/stored-credentials.ts";
 
@@ -75,8 +77,9 @@ export function registryHandlers(rest: RestTable, context: ApiContext, lookups: 
         Volumes: found.volumes,
         TaggedAt: taggedAt,
         BuiltAt: builtAt(result),
-        FromUp: (await context.stackTags?.has(name, found.digest)) || undefined,
+        FromUp: (await isFromUp(context, name, result, stack)) || undefined,
         Unchecked: unchecked,
+        NeedsLogin: (await needsLogin(context, name, result, auth)) || undefined,
         Identical: await identicalDigests(context, name, found, auth),
       }),
       Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.size },

@@ -1,6 +1,13 @@
 import { CreelError, conflict, isCreelError, maxOf, messageOf } from "@creel/shared";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
-import { digestOf, fullName, hasRegistry, withoutDigest, withoutTag } from "@creel/shared/image-reference";
+import {
+  digestOf,
+  fullName,
+  hasRegistry,
+  isOfficialName,
+  withoutDigest,
+  withoutTag,
+} from "@creel/shared/image-reference";
 import type { NodeImage } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
 
@@ -30,6 +37,8 @@ export interface ResolvedImage {
   isBuild?: boolean;
   /** Why the registry that the image came from could not be checked for a newer one. */
   unchecked?: string | undefined;
+  /** That check was refused for lack of a valid login. */
+  isDenied?: boolean;
 }
 
 /** When an image was last built, in seconds since the epoch; undefined if that is unknown. */
@@ -42,7 +51,8 @@ export function builtAt({ image, isBuild, taggedAt = 0 }: ResolvedImage): number
 
 /**
  * Resolves a name to an image, by the rule in docs/reference/service-lifecycle.md. With `pull` set to
- * `missing`, a node's image is preferred; with `never`, only that is used.
+ * `missing`, a node's image is preferred; with `never`, only that is used. With `registry`, a node's
+ * image is used only if it was built under a name that nobody can push to.
  */
 export async function resolveImage(
   context: ImageContext,
@@ -90,7 +100,8 @@ export async function resolveImage(
   // A built image whose name has no registry is not looked up on Docker Hub, where anyone could have claimed
   // that name.
   const mayBePushed =
-    hasRegistry(ref) || (ref.includes("/") && Boolean(auth?.username || auth?.identityToken));
+    hasRegistry(ref) ||
+    (ref.includes("/") && (pull === "registry" || Boolean(auth?.username || auth?.identityToken)));
   if (best && isTrusted(best) && isBuild && !mayBePushed) return fromNode(best);
   let remote: ResolveReply;
   try {
@@ -102,17 +113,21 @@ export async function resolveImage(
   } catch (error) {
     if (!isCreelError(error)) throw error;
     if (!best) throw hasRegistry(ref) || !context.cluster.local().isManager ? error : notOnNodes(error, ref);
+    if (pull === "registry") throw error;
     const isDenied = error.status === 401 || error.status === 403;
     if ((isDenied && hasRegistry(ref) && !isBuild) || (mayBeOutdated && error.status !== 404)) throw error;
     const isExpected = isBuild
       ? !hasRegistry(ref) || error.status === 404
       : !hasRegistry(ref) && !best.tagged && error.code !== "registry_rate_limited";
     const warning = `image ${ref}: could not check its registry for a newer one: ${messageOf(error)}`;
-    if (isExpected) return fromNode(best);
-    return { ...fromNode(best, warning), unchecked: isBuild ? undefined : messageOf(error) };
+    const isLocalOnly = isBuild || (isOfficialName(ref) && (isDenied || error.status === 404) && isExpected);
+    return {
+      ...(isExpected ? fromNode(best) : fromNode(best, warning)),
+      ...(!isLocalOnly && { unchecked: messageOf(error), isDenied }),
+    };
   }
   const known = found.filter(({ image }) => image.digest === remote.digest);
-  if (best && isTrusted(best) && !known.includes(best)) {
+  if (pull !== "registry" && best && isTrusted(best) && !known.includes(best)) {
     const remoteTime = BigInt(remote.createdNanos);
     const isCreatedLater = remoteTime > NO_REAL_TIME && BigInt(best.image.createdNanos) > remoteTime;
     // A build from the cache keeps an old creation time.

@@ -43,6 +43,7 @@ export function fromRecord(
       nodePath: each.NodePath ?? "",
       nodeIds: each.NodeIDs ?? [],
       created: each.Created || undefined,
+      gitTree: each.GitTree ?? undefined,
     }),
   );
   const names = { project: Project ?? undefined, environment: Environment ?? undefined };
@@ -120,7 +121,7 @@ function withMigratedImages(view: ClusterView, stack: string): string[] | undefi
 }
 
 function toPath(stored: StackPath): RecordedPath {
-  const { path, absolute, kind, volume, subpath, nodePath, nodeIds, users, created } = stored;
+  const { path, absolute, kind, volume, subpath, nodePath, nodeIds, users, created, gitTree } = stored;
   const used = [...new Set(Object.values(users))];
   return {
     Path: path,
@@ -130,6 +131,7 @@ function toPath(stored: StackPath): RecordedPath {
     Subpath: subpath || undefined,
     NodePath: nodePath || undefined,
     Created: created,
+    ...(gitTree && { GitTree: gitTree }),
     NodeIDs: used.length > 0 ? used : nodeIds,
   };
 }

@@ -13,11 +13,18 @@ export function buildSettings({ build, platform }: Service, lookup: Lookup): obj
 type Stack = Pick<LoadedStack, "model" | "lookup">;
 
 /** The keys in which these services' builds differ, such as `web.build.args.API_URL`. It names no values. */
-export function buildDifferences(source: Stack, target: Stack, keys: string[]): string[] {
+export function buildDifferences(
+  source: Stack,
+  target: Stack,
+  keys: string[],
+  ignoredArgs: string[] = [],
+): string[] {
   return keys.flatMap((key) => {
     const [from, to] = [source.model.services[key], target.model.services[key]];
     return from && to?.build
-      ? differingPaths(buildSettings(from, source.lookup), buildSettings(to, target.lookup), key)
+      ? differingPaths(buildSettings(from, source.lookup), buildSettings(to, target.lookup), key).filter(
+          (path) => !ignoredArgs.some((name) => path === `${key}.build.args.${name}`),
+        )
       : [];
   });
 }

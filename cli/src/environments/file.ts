@@ -58,6 +58,7 @@ export interface Entry {
   shared?: string[];
   publish?: string[];
   build?: boolean;
+  irrelevant_build_args?: string[];
   registry_auth?: boolean;
 }
 
@@ -95,6 +96,7 @@ const ENTRY_KEYS = {
     ),
   ),
   build: bool,
+  irrelevant_build_args: oneOrList(scalarText),
   registry_auth: bool,
 };
 
@@ -152,6 +154,7 @@ export function parseEnvironments(
       ...(publish && { publish }),
       ...(shellVariables && { shellVariables }),
       ...(entry.build && { alwaysBuilds: true }),
+      ...(entry.irrelevant_build_args && { irrelevantBuildArgs: entry.irrelevant_build_args }),
       ...(entry.registry_auth && { sendsLogin: true }),
       ...(text.includes(INIT_HEADING) && { isFromInit: true }),
     };

@@ -29,6 +29,8 @@ export interface PromotedImages {
   built: Map<string, string>;
   /** For services that use a prebuilt image. */
   named: Map<string, string>;
+  /** The services whose builds stand behind the `built` images. */
+  builders: Set<string>;
   warnings: string[];
 }
 
@@ -41,7 +43,7 @@ export function chooseImages(
   { services }: Model,
   keys: string[],
 ): PromotedImages {
-  const choice: PromotedImages = { built: new Map(), named: new Map(), warnings: [] };
+  const choice: PromotedImages = { built: new Map(), named: new Map(), builders: new Set(), warnings: [] };
   const runningImage = (key: string) => source.images.get(clusterName(source.stack, key));
   const nameOf = (key: string) => withDefaultTag(imageName(stack, key, services[key]?.image));
   const builders = Object.keys(services).filter((key) => services[key]?.build);
@@ -57,12 +59,14 @@ export function chooseImages(
     if (builder !== undefined) {
       // a service that only this environment has takes the image of one with the same build
       const sameBuild = builders.filter((each) => buildOf(each) === buildOf(builder));
-      const image = [key, ...sameBuild].map(runningImage).find(Boolean);
+      const donor = [key, ...sameBuild].find(runningImage) ?? key;
+      const image = runningImage(donor);
       if (!image)
         throw invalid(
           `${source.name} has no image for ${key}, and --from does not build: deploy ${key} there first, or list only the other services`,
         );
       choice.built.set(key, pinned(key, image));
+      choice.builders.add(builders.includes(donor) ? donor : builder);
       continue;
     }
     const wanted = nameOf(key);

@@ -42,6 +42,10 @@ describe("a promotion", () => {
       "web.build.args.BARE",
       "web.build.target",
     ]);
+    assert.deepEqual(buildDifferences(stack("a"), stack("b"), ["web"], ["BARE", "API", "target"]), [
+      "web.build.args.API_URL",
+      "web.build.target",
+    ]);
   });
   it("does not promote an image from a different repository", () => {
     const { named, warnings } = choose({ mail: { image: "postfix" } });

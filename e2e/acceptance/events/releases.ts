@@ -1,6 +1,8 @@
 // Deployments to production.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { Project } from "../../src/clients/project.ts";
+import { busyboxImage } from "../../src/images/images.ts";
 import { until } from "../../src/wait.ts";
 import type { BadRelease } from "../application.ts";
 import { withBrowser } from "../browser.ts";
@@ -36,6 +38,29 @@ export async function rollback(world: World): Promise<void> {
   await world.deploy((await world.checkOut()).version);
   await world.served();
   await withBrowser(world, () => world.deploy(before, ["stack", "rollback", ...world.flags()]));
+}
+
+/** A database's tag moves, and then only a variable of another service changes. The database must keep its image. */
+export async function newerDatabaseImage(world: World): Promise<void> {
+  const image = "keydb:latest";
+  const idle = { command: "sleep 100000", stop_signal: "SIGKILL", restart: "always", image };
+  const project = new Project(world.lab, "moving-tag");
+  project.node = world.node();
+  const deploy = async (version: string, ...services: string[]): Promise<string> => {
+    await world.publish([await busyboxImage(image, [{ path: "version", content: Buffer.from(version) }])]);
+    const db = { ...idle, volumes: ["data:/data"], labels: { "creel.backup": "false" } };
+    const web = { ...idle, image: "busybox", environment: { VERSION: version } };
+    project.write({ "compose.yaml": JSON.stringify({ services: { db, web }, volumes: { data: {} } }) });
+    await project.ok("up", "--probation=0s", ...services);
+    return await project.sh("db", "cat /version");
+  };
+  await world.publish([await busyboxImage()]);
+  const first = await deploy(randomBytes(4).toString("hex"));
+  if ((await deploy(`${first}.1`)) !== first)
+    world.report("data", [`a newer ${image} has started on the data`]);
+  if ((await deploy(`${first}.2`, "db")) === first)
+    world.report("exit codes", ["up db has kept the old image"]);
+  await project.ok("down", "-v", "--force");
 }
 
 /** The deployment must complete without its client. */

@@ -42,6 +42,7 @@ import {
   badRelease,
   interruptedRelease,
   manyReleases,
+  newerDatabaseImage,
   release,
   releaseDuringJob,
   rollback,
@@ -126,6 +127,7 @@ export function eventsFor(app: Application, nodes: number, onServers = false): E
     { name: "rollback", run: rollback, overlap: "foreground" },
     { name: "interrupted-release", run: interruptedRelease, overlap: "foreground" },
     { name: "release-during-job", run: releaseDuringJob, weight: 0.2, applies: app.startJob !== undefined },
+    { name: "newer-database-image", run: newerDatabaseImage, weight: 0.25 },
     { name: "hungry-build", run: hungryBuild, weight: 0.5 },
     { name: "many-releases", run: manyReleases, weight: 0.2 },
     {

@@ -12,6 +12,7 @@ const FIXED = {
   "PostgreSQL waits for its backup after node rm --force": [notes, "remove-lost-node", 3],
   "the replicas of a new stack share their uploads": [notes, "replicated-uploads", 3],
   "a prune leaves the volume that an update has dropped": [notes, "prune-left-volume"],
+  "a database keeps its image when its tag moves": [notes, "newer-database-image"],
   "a deployer previews a database with a continuous backup": [notes, "ci-preview"],
   "the generated workflows serve each pushed commit": [notes, "github-pushes,gitlab-pushes"],
   "tasks that do not listen get no connections": [

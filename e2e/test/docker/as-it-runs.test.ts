@@ -349,13 +349,10 @@ describe("a project migrates as Docker runs it", function () {
     assert.match(await laptop.ok("up"), /Nothing to change/);
 
     const look = () => laptop.sh("db", "echo $(cat /site.conf) $(cat /uploads/photo) $(cat /www/version)");
-    await loadEverywhere(fixture.lab, [await imageWith("2")]);
-    assert.match(
-      await laptop.write({ "site.conf": "second" }).ok("up"),
-      /Keeping the image from Docker for db/,
-    );
+    await laptop.write({ "site.conf": "second" }).ok("up");
     assert.equal(await look(), "second photo 1");
-    await laptop.ok("up", "--pull", "always");
+    await loadEverywhere(fixture.lab, [await imageWith("2")]);
+    await laptop.ok("up");
     assert.equal(await look(), "second photo 2");
     await loadEverywhere(fixture.lab, [await imageWith("1")]);
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildImage } from "../../../tools/src/image.ts";
@@ -32,7 +33,7 @@ describe("creel up deploys what the user meant", function () {
       registry.put(`docker-archive:${join(lab.dir, "private.tar")}`, "private:1");
     };
     const shop = new Project(lab, "private").write({
-      "compose.yaml": `services: {app: {image: "${registry.address}/private:1", ${RUNS}}}`,
+      "compose.yaml": `services: {app: {image: "${registry.address}/private:1", volumes: [/data], ${RUNS}}}`,
     });
     const pull = [...UP, "--pull", "always"];
     await push("1");
@@ -45,7 +46,7 @@ describe("creel up deploys what the user meant", function () {
     assert.equal(await shop.ok("ps", "-q"), task, "a new login restarts nothing");
     await shop.ok("logout", registry.address);
     await push("2");
-    await shop.ok(...pull);
+    await shop.ok(...UP);
     assert.equal(await shop.sh("app", "cat /version"), "2");
 
     const config = join(lab.dir, "projects", ".docker");
@@ -63,11 +64,110 @@ describe("creel up deploys what the user meant", function () {
 
     await registry.stop();
     assert.match(await shop.fails(...pull), /app: cannot pull .*\n.*--pull missing/);
-    assert.match(await shop.ok(...UP), /Nothing to change[\s\S]*could not check its registry/);
+    assert.match(await shop.fails(...UP), /app: cannot pull .*\n.*--pull missing/);
     assert.match(await shop.ok(...UP, "--pull", "missing"), /Nothing to change/);
   });
 
-  it("rebuilds the services of one source together, and names an image that is older than its source", async () => {
+  it("keeps public images on their data and during an outage, and pulls the registry's on request", async () => {
+    const { lab } = fixture;
+    const registry = await TestRegistry.start(lab, { port: 5001 });
+    const push = async (name: string, version: string) => {
+      const files = [...busyboxFiles(), { path: "version", content: Buffer.from(version) }];
+      writeFileSync(join(lab.dir, "public.tar"), await buildImage({ tag: name, files }));
+      registry.put(`docker-archive:${join(lab.dir, "public.tar")}`, name);
+    };
+    const [db, web] = ["postgres:latest", "web:latest"] as const;
+    const blog = new Project(lab, "blog").write({
+      Dockerfile: "FROM busybox\nRUN printf local > /version\n",
+      "compose.yaml": `services:
+  db: {image: "${registry.address}/${db}", volumes: ["data:/data"], ${RUNS}}
+  web: {image: "${registry.address}/${web}", environment: [THEME], ${RUNS}}
+volumes: {data: {}}`,
+    });
+    const versions = () => Promise.all(["db", "web"].map((key) => blog.sh(key, "cat /version")));
+    for (const name of [db, web]) await push(name, "1");
+    await blog.ok(...UP);
+    for (const name of [db, web]) await push(name, "2");
+    assert.match(
+      await blog.write({ ".env": "THEME=dark" }).ok(...UP),
+      /Keeping the current image .* blog_db/,
+    );
+    assert.deepEqual(await versions(), ["1", "2"]);
+    assert.match(await blog.ok(...UP), /Nothing to change/);
+    await blog.ok("down");
+    await blog.ok(...UP);
+    assert.deepEqual(await versions(), ["1", "2"]);
+    await blog.ok(...UP, "db");
+    assert.deepEqual(await versions(), ["2", "2"]);
+
+    await blog.ok("build", "-t", `${registry.address}/${web}`, ".");
+    await blog.ok(...UP);
+    assert.deepEqual(await versions(), ["2", "local"]);
+    await blog.ok(...UP, "--pull", "always");
+    assert.deepEqual(await versions(), ["2", "2"]);
+    await blog.ok("rmi", `${registry.address}/${web}`);
+
+    await registry.stop();
+    assert.match(
+      await blog.fails(...UP),
+      /nothing was deployed, and stack blog may run an outdated \S+\/web:latest:/,
+    );
+    blog.write({ ".env": "THEME=light" });
+    assert.match(await blog.fails(...UP, "web"), /blog_web: cannot pull/);
+    assert.match(await blog.ok(...UP), /the tag cannot be checked/);
+    assert.equal(await blog.sh("web", "echo $THEME $(cat /version)"), "light 2");
+  });
+
+  it("refuses a release from elsewhere while the server has other code mounted", async () => {
+    const compose = (more = "") => ({
+      "compose.yaml": `services: {web: {image: busybox, volumes: [{type: bind, source: ./site, target: /app${more}}], ${RUNS}}}`,
+    });
+    const server = new Project(fixture.lab, "server/wiki", "node1");
+    const ci = new Project(fixture.lab, "ci/wiki");
+    const commit = (project: Project, files: Record<string, string>) => {
+      const user = ["-c", "user.name=a", "-c", "user.email=a@example.com"];
+      project.write(files);
+      for (const args of ["init -q", "add .", "commit -qm change"])
+        execFileSync("git", [...user, ...args.split(" ")], { cwd: project.dir });
+    };
+    for (const project of [server, ci]) commit(project, { ...compose(), "site/page": "one" });
+    await server.ok(...UP);
+    commit(ci, { README: "not mounted" });
+    await ci.ok(...UP);
+    commit(ci, { "site/page": "two" });
+    assert.match(
+      await ci.fails(...UP),
+      /\.\/site: the services mount \S+server\/wiki\/site .*\nRun git pull/,
+    );
+
+    commit(server, { "site/page": "two" });
+    await server.ok(...UP);
+    await ci.ok(...UP);
+    assert.equal(await ci.sh("web", "cat /app/page"), "two");
+    commit(ci, { "site/page": "three" });
+    await ci.fails(...UP);
+    await ci.write(compose(", x-creel-kind: data")).ok(...UP);
+  });
+
+  it("promotes an image only with the same build arguments, apart from irrelevant ones", async () => {
+    const environments = (irrelevant: string) => ({
+      "creel.yaml": `environments:
+  staging: {files: compose.yaml, stack: api-staging, variables: {API_URL: staging}}
+  production: {files: compose.yaml, stack: api, variables: {API_URL: live}, irrelevant_build_args: [${irrelevant}]}`,
+    });
+    const api = new Project(fixture.lab, "api").write({
+      ...environments("COMMIT"),
+      Dockerfile: "FROM busybox\nARG API_URL\nENV API_URL=$API_URL\n",
+      "compose.yaml": `services: {web: {build: {context: ., args: [API_URL]}, ${RUNS}}}`,
+    });
+    const promotion = [...UP, "-e", "production", "--from", "staging"];
+    await api.ok(...UP, "-e", "staging");
+    assert.match(await api.fails(...promotion), /staging differs in web\.build\.args\.API_URL,.*--build/);
+    assert.doesNotMatch(await api.ok("service", "ls"), /api_web/);
+    assert.doesNotMatch(await api.write(environments("API_URL")).ok(...promotion), /differs|Building/);
+  });
+
+  it("rebuilds an image that it has built, and names an image that is older than its source", async () => {
     const source = (version: number) => ({ Dockerfile: `FROM busybox\nENV VERSION=${version}\n` });
     const web = `web: {build: ., image: "shop-web:1", ${RUNS}}`;
     const shop = new Project(fixture.lab, "shop").write({
@@ -79,6 +179,9 @@ describe("creel up deploys what the user meant", function () {
     await shop.ok(...UP);
     assert.doesNotMatch(await shop.write(source(2)).ok(...UP), /older than its source/);
     assert.deepEqual(await versions(), ["2", "2"]);
+    await shop.write(source(4)).ok(...UP, "web");
+    assert.deepEqual(await versions(), ["4", "2"]);
+    await shop.ok(...UP);
     assert.doesNotMatch(await shop.ok(...UP, "--no-build"), /older than its source/);
 
     // the user's own image is never replaced without --build

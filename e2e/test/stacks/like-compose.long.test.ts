@@ -259,7 +259,7 @@ volumes:
 
   it("restarts no database for a named service, or for the same image in an index", async () => {
     const { address } = await TestRegistry.start(fixture.lab, { port: 5001 });
-    const image = `${address}/db:1`;
+    const image = `${address}/postgres:1`;
     const publish = async (version: string) => {
       await load(image, version);
       await cli().ok("push", image);
@@ -272,7 +272,7 @@ volumes:
     await publish("15");
     const stack = project("moved", {
       "compose.yaml": `services:
-  db: {image: "${image}", ${SLEEP}, ${on("node2")}}
+  db: {image: "${image}", ${SLEEP}, ${on("node2")}, volumes: [/data]}
   web: {${IDLE}, depends_on: [db]}`,
     });
     await stack.ok("up", "-q");
@@ -288,7 +288,7 @@ volumes:
       "--noproxy",
       "*",
       ...upload,
-      `http://${address}/v2/db/manifests/1`,
+      `http://${address}/v2/postgres/manifests/1`,
     ]);
     assert.equal(put.code, 0, put.stderr);
     assert.notEqual((await lookUp()).Descriptor.digest, Descriptor.digest);

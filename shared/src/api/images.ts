@@ -75,10 +75,12 @@ export interface ResolvedImage {
   TaggedAt?: number;
   /** With `details`: when it was last built, in seconds since the epoch. */
   BuiltAt?: number;
-  /** With `details`: `creel up` has given the image this tag on this manager. */
+  /** With `details`: `creel up` has given the image this tag on this manager, or has built it for `stack`. */
   FromUp?: boolean;
   /** With `details`: why a node's copy was taken without checking its registry. */
   Unchecked?: string;
+  /** With `details`, if the tag is unchecked or services run another image with it: the image is private. */
+  NeedsLogin?: boolean;
   /** With `details`: other digests under which services run the same image with this tag. */
   Identical?: string[];
 }
@@ -164,7 +166,7 @@ export interface ImageApi {
   "GET /images/search": { query: FilterQuery & { term: string; limit?: number }; response: SearchResult[] };
   "GET /distribution/*name/json": {
     /** `stack`: without credentials in the request, use those that are stored with this stack's services. */
-    query: { details?: boolean; pull?: "missing" | "never"; stack?: string };
+    query: { details?: boolean; pull?: "registry" | "missing" | "never" | undefined; stack?: string };
     response: ResolvedImage;
   };
   "POST /build": {

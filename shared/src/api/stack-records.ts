@@ -14,6 +14,8 @@ const RecordedPathSchema = Type.Object({
   NodePath: maybe(Path),
   /** `NodePath` was missing, and a node creates it. */
   Created: maybe(Type.Boolean()),
+  /** The git tree or blob that `NodePath` has checked out; empty if it has none. Only a client on that node sets it. */
+  GitTree: maybe(Type.String({ maxLength: 64 })),
   /**
    * The nodes that have `NodePath`; empty means all nodes, or none yet. In responses, the nodes where tasks have mounted it, if
    * any.
@@ -68,7 +70,7 @@ export interface StackMemory {
   Source?: StackSource;
   Paths: RecordedPath[];
   Sent: SentListing[];
-  /** The services with data that still run the image that they had in Docker. */
+  /** The services with data that still run the image that they had in Docker. Clients of 0.7.0 keep it. */
   MigratedImages?: string[];
   /** The connected nodes that are too old to work with this manager. */
   OutdatedNodes: string[];

@@ -100,6 +100,11 @@ export function hasRegistry(ref: string): boolean {
   return registryHostOf(ref) !== undefined;
 }
 
+/** Whether the name is that of a Docker Official Image, such as `nginx`. Users cannot push to such a name. */
+export function isOfficialName(ref: string): boolean {
+  return !repositoryOf(ref).includes("/");
+}
+
 /** Adds Docker's default tag to a reference without tag or digest. */
 export function withDefaultTag(ref: string): string {
   return ref !== "" && withoutTag(ref) === ref ? `${ref}:latest` : ref;

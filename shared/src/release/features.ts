@@ -67,6 +67,9 @@ export const ISOLATED_REHEARSALS: Feature = { what: "blocking a rehearsal's outg
 /** `Service.rollback_target` */
 export const ROLLBACK_TARGETS: Feature = { what: "skipping scaling in a rollback", level: 7 };
 
+/** `StackPath.git_tree`, which an older leader would leave outdated. */
+export const GIT_TREES: Feature = { what: "recording the git tree of a mounted path", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

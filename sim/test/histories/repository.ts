@@ -71,6 +71,7 @@ export class Repository {
       folder,
       commitOf: async () => ({ ID: String(commit).padStart(40, "0"), Subject: "A change", Dirty: false }),
       repositoryOf: () => `git.example/${origin}`,
+      treeOf: (path) => (path === folder ? String(commit).padStart(40, "f") : undefined),
     };
   }
 

@@ -1,9 +1,9 @@
 import { setMaxListeners } from "node:events";
-import { invalid } from "@creel/shared/errors";
 import {
   digestOf,
   fullName,
   isImageId,
+  isOfficialName,
   splitReference,
   withDefaultTag,
   withoutDigest,
@@ -18,7 +18,10 @@ import { DaemonError, ignoreStatus } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
 import { registryAuthOf } from "../image/pull.ts";
 
-type PullPolicy = "always" | "missing" | "never";
+/** How a tag is looked up. By `default`, a newer build on a node precedes the registry's image. */
+export type PullPolicy = "default" | "always" | "missing" | "never";
+
+const PULL_QUERY = { default: undefined, always: "registry", missing: "missing", never: "never" } as const;
 
 const IMAGE_ID = /^(?:sha256:)?([0-9a-f]{12,64})$/;
 
@@ -31,7 +34,7 @@ export function pullOption(): Option {
 /** When the tags of a stack's images are resolved, and with which credentials. */
 export interface ImageOptions {
   resolveImage?: "always" | "changed" | "never";
-  pull?: PullPolicy | "policy" | undefined;
+  pull?: Exclude<PullPolicy, "default"> | "policy" | undefined;
   withRegistryAuth?: boolean;
   /** A dry run, which must not create or move tags. */
   isPlan?: boolean;
@@ -42,6 +45,7 @@ export interface ImageOptions {
 /**
  * The result of resolving a tag. `taggedAt` is when a node tagged the image, in Unix seconds, or 0 if none did. `identical`
  * lists other digests of the same image. `unchecked` says why a node's copy was taken without checking its registry.
+ * `isRefused`: the registry has answered, but does not offer the image to this user.
  */
 export type ImageResolution =
   | {
@@ -52,8 +56,9 @@ export type ImageResolution =
       identical: string[];
       isFromUp: boolean;
       unchecked: string | undefined;
+      needsLogin: boolean;
     }
-  | { error: string };
+  | { error: string; isRefused: boolean; needsLogin: boolean };
 
 /** Resolves image tags to digests, and caches the results for one command. */
 export class ImageLookups {
@@ -98,38 +103,9 @@ export class ImageLookups {
     return digestOf(image) && withDefaultTag(withoutDigest(image)) === tag ? image : undefined;
   }
 
-  /** Returns the image reference with its digest, or the plain tag if resolution is disabled or fails. A requested pull must succeed. */
-  async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
-    const { resolveImage = "always" } = this.#options;
-    const promoted = this.#options.promotion?.pinned(service, withDefaultTag(image));
-    if (promoted) {
-      // Fetches the image's volumes and platform warnings.
-      await this.resolve(promoted, "missing");
-      return promoted;
-    }
-    const byId = await this.#pinId(service, image);
-    if (byId) return byId;
-    const tag = withDefaultTag(image);
-    if (resolveImage === "never" || (resolveImage === "changed" && this.isDeployed(service, image)))
-      return tag;
-    const policy = this.#policyOf(pullPolicy);
-    const kept = policy === "always" ? undefined : await this.#keptImage(service, tag);
-    if (kept) return kept;
-    const found = await this.resolve(tag, pullPolicy);
-    if ("error" in found && policy === "never")
-      throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
-    const failure = "error" in found ? found.error : found.unchecked;
-    if (failure && policy === "always" && [this.#options.pull, pullPolicy].includes("always"))
-      throw invalid(
-        `${service}: cannot pull ${tag}: ${failure}\nTo deploy without pulling it, use --pull missing`,
-      );
-    if ("pinned" in found) return preferDeployedDigest(found, this.deployedImage(service, tag));
-    if (!tag.includes("@") && !this.#sources.has(tag))
-      this.#warn(
-        `image ${tag} could not be resolved, so existing services keep their version and each node resolves it for new ones: ${found.error}`,
-      );
-    this.#sources.set(tag, "");
-    return tag;
+  /** Prints a warning, after the builds if any are running. */
+  warn(line: string): void {
+    this.#warn(line);
   }
 
   /**
@@ -157,31 +133,28 @@ export class ImageLookups {
   }
 
   resolve(image: string, pullPolicy?: string): Promise<ImageResolution> {
-    const policy = this.#policyOf(pullPolicy);
+    const policy = this.policyOf(pullPolicy);
     const resolved = this.#cache.get(`${policy} ${image}`) ?? this.#fetch(image, policy);
     this.#cache.set(`${policy} ${image}`, resolved);
     return resolved;
   }
 
-  #policyOf(pullPolicy = ""): PullPolicy {
+  /** The policy of a service with this `pull_policy`, which `--pull` overrides. */
+  policyOf(pullPolicy = ""): PullPolicy {
     const { pull = "policy" } = this.#options;
     if (pull !== "policy") return pull;
     if (pullPolicy === "never") return "never";
-    return /^(missing|if_not_present)$/.test(pullPolicy) ? "missing" : "always";
+    if (/^(always|daily|weekly|every_.*)$/.test(pullPolicy)) return "always";
+    return /^(missing|if_not_present)$/.test(pullPolicy) ? "missing" : "default";
   }
 
-  /** The service's current image for this tag, unless the tag was moved to another image since the service's last update. */
-  async #keptImage(service: string, tag: string): Promise<string | undefined> {
-    const current = this.#deployedServices.get(service);
-    const image = this.deployedImage(service, tag);
-    if (!image) return undefined;
-    const found = await this.#fetch(tag, "never");
-    const updatedAt = Math.floor(Date.parse(current?.UpdatedAt ?? "") / 1000);
-    return "pinned" in found && found.taggedAt >= updatedAt ? preferDeployedDigest(found, image) : image;
+  /** Looks a tag up on the nodes alone, whatever `--pull` says, bypassing the cache. */
+  onNodes(image: string): Promise<ImageResolution> {
+    return this.#fetch(image, "never");
   }
 
   /** Nodes fetch images from each other by name and digest, so an image referenced by ID is tagged with the service's name. */
-  async #pinId(service: string, image: string): Promise<string | undefined> {
+  async pinId(service: string, image: string): Promise<string | undefined> {
     const id = IMAGE_ID.exec(image)?.[1];
     if (id === undefined) return undefined;
     const { client } = this.#context;
@@ -253,7 +226,7 @@ export class ImageLookups {
     try {
       const found = await client.call("GET /distribution/*name/json", {
         params: { name },
-        query: { details: true, stack: this.#stack, ...(pull !== "always" && { pull }) },
+        query: { details: true, stack: this.#stack, pull: PULL_QUERY[pull] },
         signal: this.#cancel.signal,
       });
       const pinned = name.includes("@") ? name : `${name}@${found.Descriptor.digest}`;
@@ -271,28 +244,24 @@ export class ImageLookups {
         identical: found.Identical ?? [],
         isFromUp: found.FromUp ?? false,
         unchecked: found.Unchecked,
+        needsLogin: found.NeedsLogin ?? false,
       };
     } catch (error) {
       if (!(error instanceof DaemonError)) throw error;
-      if (error.status !== 401 && error.status !== 403) return { error: error.message };
+      if (error.status !== 401 && error.status !== 403)
+        return { error: error.message, isRefused: error.status === 404, needsLogin: false };
       const setting = context.environment ? " (or registry_auth: true in creel.yaml)" : "";
       const flag = login ? "" : `, and deploy with --with-registry-auth${setting}`;
       return {
         error: `${error.message}. If the image is private, run creel login ${registryOf(name)}${flag}`,
+        isRefused: true,
+        needsLogin: !isOfficialName(name),
       };
     }
   }
 }
 
 const registryOf = (image: string): string => fullName(image).split("/")[0] ?? "";
-
-/** Keeps the deployed reference if the resolved image is the same one under another digest. */
-function preferDeployedDigest(
-  found: { pinned: string; identical: string[] },
-  deployed: string | undefined,
-): string {
-  return deployed && found.identical.includes(digestOf(deployed) ?? "") ? deployed : found.pinned;
-}
 
 /** The image with this name or id; undefined if the manager does not have it. */
 export async function imageOnManager(client: Client, name: string): Promise<{ Id: string } | undefined> {

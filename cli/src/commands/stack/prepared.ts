@@ -14,5 +14,7 @@ export interface PreparedDeployment {
   resolvedPaths: ResolvedPath[];
   memory: StackMemory;
   lookups: ImageLookups;
+  /** The tags that may have a release which this deployment leaves out. */
+  withheld: string[];
   objects: StackObjects;
 }

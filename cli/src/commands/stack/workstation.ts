@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { Commit } from "@creel/shared/api/stacks";
-import { repositoryOf } from "../../compose/paths/git.ts";
+import { repositoryOf, treeOf } from "../../compose/paths/git.ts";
 import type { Context, Workstation } from "../../context.ts";
 import { debug } from "../../debug.ts";
 
@@ -30,5 +30,5 @@ async function commitOf(folder: string): Promise<Commit | undefined> {
 
 /** The workstation of a command's context; by default this process's. */
 export function workstationOf({ workstation }: Pick<Context, "workstation">): Workstation {
-  return workstation ?? { env: process.env, folder: process.cwd(), commitOf, repositoryOf };
+  return workstation ?? { env: process.env, folder: process.cwd(), commitOf, repositoryOf, treeOf };
 }

@@ -1,5 +1,6 @@
 // Queries the project's git repository. Without git or a repository, the results are empty or undefined.
 import { spawnSync } from "node:child_process";
+import { basename, dirname } from "node:path";
 import { SUBDIRECTORY_SEPARATOR } from "@creel/shared/losses";
 import { debug } from "../../debug.ts";
 
@@ -24,6 +25,14 @@ export function trackedFiles(folder: string): string[] | undefined {
 export function committedAt(folder: string): number | undefined {
   if (git(folder, ["--no-optional-locks", "status", "--porcelain", "--", "."]) !== "") return undefined;
   return Number(git(folder, ["log", "-1", "--no-show-signature", "--format=%ct", "--", "."])) || undefined;
+}
+
+/** The ID of the tree or blob that the current commit has at a path; undefined if it has none. */
+export function treeOf(path: string): string | undefined {
+  const idIn = (folder: string, name: string) =>
+    git(folder, ["rev-parse", "--verify", "--quiet", `HEAD:./${name}`])?.trim();
+  // A submodule, or the root of the checkout, is its own repository.
+  return idIn(path, "") ?? idIn(dirname(path), basename(path));
 }
 
 /** The subset of `paths` (relative to `folder`) that git ignores. */

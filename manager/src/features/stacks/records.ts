@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { conflict, invalid } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
+import { GIT_TREES, isEnabled } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -32,9 +33,10 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
     const same = old && isSamePlace(old, given) ? old : undefined;
     const created = given.created ?? same?.created;
     const createdFrom = created ? (same?.createdFrom ?? record.source?.folder) : undefined;
+    const gitTree = (isEnabled(GIT_TREES, view) && (given.gitTree ?? same?.gitTree)) || undefined;
     if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION)
-      paths.set(given.path, { ...given, created, createdFrom, users: {} });
-    else if (same) paths.set(given.path, { ...old, kind: given.kind });
+      paths.set(given.path, { ...given, created, createdFrom, gitTree, users: {} });
+    else if (same) paths.set(given.path, { ...old, kind: given.kind, gitTree });
     else
       throw conflict(
         `another deployment has just stored ${given.path} in ${old.volume || old.nodePath}: deploy again`,

@@ -12,6 +12,8 @@ const ENVIRONMENT: Record<keyof Entry, string> = {
     "the only `ports` that are published, as `SERVICE:CONTAINER_PORT` or `SERVICE`; `[]` for none. Without the key, all are. Previews publish none",
   build:
     "`true`: services with both `build` and `image` are built every time, unless they have a `pull_policy`",
+  irrelevant_build_args:
+    "build arguments that may differ in an image that `--from` promotes to this environment",
   registry_auth: "`true`: send your registry login, as `--with-registry-auth` does",
   shell_variables:
     "the only variables that it [reads from your shell](../deploy/environments.md#shell-variables); `[]` for none. Without the key, it reads all",

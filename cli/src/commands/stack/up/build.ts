@@ -5,9 +5,9 @@ import type { Context } from "../../../context.ts";
 import { ImageLookups } from "../images.ts";
 import { workstationOf } from "../workstation.ts";
 import { type BuildOptions, type BuiltImage, buildImages } from "./compose-builds.ts";
+import { ImageChoice, type Request } from "./image-choice.ts";
 import type { Inspection } from "./inspect.ts";
-import { servicesKeepingImages, servicesKeepingMigratedImages } from "./kept-images.ts";
-import type { Project, Selection } from "./load.ts";
+import type { Project } from "./load.ts";
 import type { UpOptions } from "./options.ts";
 import { promote } from "./promote.ts";
 import { warnOfStaleImages } from "./stale-images.ts";
@@ -19,6 +19,7 @@ export interface Images {
   /** By service key. */
   built: Map<string, BuiltImage>;
   lookups: ImageLookups;
+  choice: ImageChoice;
 }
 
 /** Images and the commit they were built from. */
@@ -34,17 +35,11 @@ export async function build(
   const { stack, keys } = project;
   const promotion =
     o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from });
-  const migrated = servicesKeepingMigratedImages(project, cluster, { ...o, promotion });
-  if (migrated.length > 0)
-    context.warn(
-      `Keeping the image from Docker for ${migrated.join(", ")}: to update, change the tag or add --pull always`,
-    );
-  const keeping = [...servicesKeepingImages(project, o), ...migrated];
   const [commit, images] = await Promise.all([
     promotion?.built.size
       ? promotion.commit
       : (promotion?.commit ?? workstationOf(context).commitOf(stack.folder)),
-    resolveImages(context, project, cluster, { ...o, promotion }, keeping),
+    resolveImages(context, project, cluster, { ...o, promotion }),
   ]);
   const kept = keys
     .filter((key) => !promotion && !images.built.has(key))
@@ -53,19 +48,18 @@ export async function build(
   return { ...images, commit };
 }
 
-/**
- * Finds an image for each selected service. Services in `keeping` retain their deployed image, unless it is rebuilt or their
- * tag changed.
- */
+/** Finds an image for each selected service. */
 export async function resolveImages(
   context: Context,
-  { name, stack, keys }: Selection,
-  { objects, buildNodes, takeover }: Inspection,
+  request: Request,
+  cluster: Inspection,
   o: BuildOptions,
-  keeping: string[] = [],
 ): Promise<Images> {
+  const { name, stack, keys } = request;
+  const { objects, buildNodes, takeover } = cluster;
   const { services } = stack.model;
   const lookups = new ImageLookups(context, objects.services, o);
+  const choice = new ImageChoice(request, cluster, lookups, o);
   const imageOf = (key: string): string => imageName(name, key, services[key]?.image);
   const buildable = Object.entries(services)
     .flatMap(([key, service]) => (service.build ? [imageOf(key), ...(service.build.tags ?? [])] : []))
@@ -87,11 +81,7 @@ export async function resolveImages(
         o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;
       if (builtImage)
         return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(builtImage.id) });
-      const kept = keeping.includes(key) ? lookups.deployedImage(clusterName(name, key), tag) : undefined;
-      // Caches the image's volumes for `volumesOf` below.
-      if (kept) await lookups.resolve(kept, "never");
-      const image =
-        kept ?? (await lookups.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy));
+      const image = await choice.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy);
       return ofServices.set(key, { image, volumes: lookups.volumesOf(image) });
     }),
   );
@@ -99,5 +89,5 @@ export async function resolveImages(
   resolving.catch(() => {});
   const built = await building;
   await resolving;
-  return { ofServices, built, lookups };
+  return { ofServices, built, lookups, choice };
 }

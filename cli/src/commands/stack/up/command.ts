@@ -21,7 +21,7 @@ import { runUp } from "./stages.ts";
 function deployOptions(command: Command): Command {
   const when = new Option(
     "--resolve-image <when>",
-    "when to resolve image tags to digests (default: always)",
+    "when to resolve image tags to digests; always also updates services with data",
   );
   waitOptions(command, "fail after this long without progress (default: 5m, longer for jobs and pulls)")
     .addOption(probationOption())

@@ -21,7 +21,7 @@ import { refuseLocalEnvFiles } from "./local-env-files.ts";
 import type { ReadAhead } from "./read-ahead.ts";
 
 export interface BuildOptions extends ImageOptions {
-  /** If undefined, only images that are not otherwise available are built. */
+  /** If undefined, an image is built unless its tag resolves to one that is not from `up`. */
   build?: boolean;
   quiet?: boolean;
   readAhead?: ReadAhead;
@@ -51,17 +51,8 @@ export async function buildImages(
   o: BuildOptions,
 ): Promise<Map<string, BuiltImage>> {
   const { services } = stack.model;
-  const due = await Promise.all(
-    keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
-  );
-  const sources = keys.filter((_, i) => due[i]).map((key) => sourceOf(services[key]!, stack));
-  // Otherwise a new migration could run under the old server.
   const needed = await Promise.all(
-    keys.map(
-      async (key, i) =>
-        due[i] ||
-        (sources.includes(sourceOf(services[key]!, stack)) && (await isFromUp(services[key]!, lookups, o))),
-    ),
+    keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
   );
   /** Services with identical build settings share one build. */
   const groups = Map.groupBy(
@@ -144,27 +135,14 @@ async function needsBuild(
 ): Promise<boolean> {
   if (!build || o.build === false) return false;
   if (!image || o.build || pull_policy === "build") return true;
+  if (o.resolveImage === "never" || image.includes("@")) return false;
+  const tag = withDefaultTag(image);
+  const found = await lookups.resolve(tag, pull_policy);
+  if ("pinned" in found) return found.isFromUp;
+  if (!lookups.isPinned(service, image)) return true;
   // An unreachable registry must not cause a deployed image to be replaced by a local build.
-  if (o.resolveImage === "never" || image.includes("@") || lookups.isPinned(service, image)) return false;
-  return "error" in (await lookups.resolve(withDefaultTag(image), pull_policy));
-}
-
-/** Identifies the code that a service is built from. Build arguments only configure it. */
-function sourceOf({ build }: Service, { folder }: LoadedStack): string | undefined {
-  if (!build) return undefined;
-  const { context = folder, dockerfile = "Dockerfile", dockerfile_inline, target } = build;
-  return JSON.stringify([context, dockerfile_inline ?? resolve(context, dockerfile), target]);
-}
-
-/** Whether the service would run an image that `up` has built, rather than one that was pulled or loaded. */
-async function isFromUp(
-  { image, pull_policy }: Service,
-  lookups: ImageLookups,
-  o: BuildOptions,
-): Promise<boolean> {
-  if (!image || image.includes("@") || o.resolveImage === "never") return false;
-  const found = await lookups.resolve(withDefaultTag(image), pull_policy);
-  return "pinned" in found && found.isFromUp;
+  const local = found.isRefused && (await lookups.onNodes(tag));
+  return local && "pinned" in local && local.isFromUp;
 }
 
 function attachablesOf({ secrets = [], ssh = {} }: Build, { contents, model }: LoadedStack): Attachables {

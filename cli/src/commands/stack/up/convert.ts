@@ -77,7 +77,14 @@ export async function convert(
   for (const id of paths.Memory.Sent.flatMap(({ Parts }) => Parts)) values.delete(id);
   const used = { services, resolvedPaths: [...resolvedPaths.values()], objects };
   await checkEnvironmentIsolation(context, stack, used);
-  return { ...used, body, values, memory: paths.Memory, lookups: images.lookups };
+  return {
+    ...used,
+    body,
+    values,
+    memory: paths.Memory,
+    lookups: images.lookups,
+    withheld: images.choice.withheld,
+  };
 }
 
 /** `volumes_from` and `pre_start` also share the `VOLUME` paths of images, even of services that are not selected. */
@@ -139,7 +146,7 @@ function requireKnownVolumes(
 async function withImagesAndHooks(
   { name, stack: { model } }: Selection,
   declared: DeployedService[],
-  { ofServices, built, lookups }: Images,
+  { ofServices, built, lookups, choice }: Images,
 ): Promise<DeployedService[]> {
   const nameOfImage = (key: string): string =>
     withDefaultTag(imageName(name, key, model.services[key]?.image));
@@ -163,7 +170,7 @@ async function withImagesAndHooks(
     const policy = model.services[job.key]?.pull_policy;
     setImage(
       job,
-      builtImage ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage, policy),
+      builtImage ? withDefaultTag(ownImage) : await choice.pin(job.Spec.Name, ownImage, policy),
       builtImage,
     );
   }
@@ -174,14 +181,14 @@ async function pinMountedImages(
   { name, stack: { model } }: Selection,
   { paths }: Inspection,
   services: DeployedService[],
-  { built, lookups }: Images,
+  { built, lookups, choice }: Images,
 ): Promise<void> {
   for (const { key, Spec } of services)
     for (const mount of Spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
       if (mount.Type !== "image" || !mount.Source) continue;
       const image = findBuiltImage(mount.Source, built, name, model)
         ? await lookups.pinBuilt(mount.Source)
-        : await lookups.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
+        : await choice.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
       // a tag that was not resolved keeps its digest
       mount.Source =
         paths.mountsOf(key).find(({ Source }) => Source?.startsWith(`${image}@`))?.Source ?? image;

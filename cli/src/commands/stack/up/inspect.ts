@@ -28,6 +28,7 @@ import { clusterPaths } from "./cluster-paths.ts";
 import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
 import type { Project, Selection } from "./load.ts";
+import { recordOrCheckGitTrees } from "./mounted-code.ts";
 import type { UpOptions } from "./options.ts";
 import { refuseOverriddenValues } from "./overridden-values.ts";
 import { prefetch } from "./prefetch.ts";
@@ -72,6 +73,7 @@ export async function inspect(
   if (takeover) applyScale(stack.model, o.scale);
   const objects = await (requests.objects ?? fetchObjects(context.client, name));
   const inspection = await inspectServices(context, project, { paths, objects, takeover }, o);
+  recordOrCheckGitTrees(context, project, inspection);
   return { ...inspection, heading: printsHeading ? undefined : heading };
 }
 

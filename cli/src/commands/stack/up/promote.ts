@@ -8,7 +8,7 @@ import { clusterName, imageName } from "../../../compose/convert/names.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
 import { buildDifferences } from "../../../environments/build-differences.ts";
-import { environmentNamed } from "../../../environments/file.ts";
+import { ENVIRONMENTS_FILE, environmentNamed } from "../../../environments/file.ts";
 import { loadEnvironment } from "../../../environments/load.ts";
 import { chooseImages, type Promotion } from "../../../environments/promotion.ts";
 import type { StackEnvironment } from "../../../stack-environment.ts";
@@ -44,7 +44,7 @@ export async function promote(
   const images = new Map(containers.map(([name, { Image }]) => [name, Image]));
   const choice = chooseImages({ ...other, images }, environment.stack, stack.model, keys);
   for (const warning of choice.warnings) warn(warning);
-  if (choice.built.size > 0) warnOfBuildDifferences(source, stack, keys);
+  if (choice.built.size > 0) checkBuilds(other, target, stack, [...choice.builders]);
   const localCommit = await workstationOf(context).commitOf(stack.folder);
   if (commit && localCommit && commit.ID !== localCommit.ID)
     warn(
@@ -85,18 +85,32 @@ export async function promote(
   return { built, pinned, commit };
 }
 
-function warnOfBuildDifferences({ environment, warn }: Side, stack: LoadedStack, keys: string[]): void {
-  const { name } = environment;
+/** Refuses images with other build arguments, such as the address of staging's API. Other build settings get a warning. */
+function checkBuilds(
+  source: StackEnvironment,
+  { environment, warn }: Side,
+  stack: LoadedStack,
+  keys: string[],
+): void {
+  const { name } = source;
+  const irrelevant = environment.irrelevantBuildArgs ?? [];
+  const remedy = `To build for ${environment.name}, use --build in place of --from`;
+  const override = `List arguments that do not matter under irrelevant_build_args of ${environment.name} in ${ENVIRONMENTS_FILE}`;
+  let differences: string[];
   try {
-    const differences = buildDifferences(loadEnvironment(environment, { namesOnly: true }), stack, keys);
-    if (differences.length > 0)
-      warn(
-        `WARNING: ${name} differs in ${differences.join(", ")}, and its images keep its values. To get this environment's, use --build in place of --from`,
-      );
+    differences = buildDifferences(loadEnvironment(source, { namesOnly: true }), stack, keys, irrelevant);
   } catch (error) {
     if (!isCreelError(error, "invalid_stack_file")) throw error;
-    warn(`WARNING: cannot check whether ${name} has the same build settings: ${error.message}`);
+    const problem = `cannot check whether ${name} has the same build settings: ${error.message}`;
+    const args = keys.flatMap((key) => Object.keys(stack.model.services[key]?.build?.args ?? {}));
+    if (args.some((each) => !irrelevant.includes(each))) throw invalid(`${problem}\n${remedy}. ${override}`);
+    warn(`WARNING: ${problem}`);
+    return;
   }
+  if (differences.length === 0) return;
+  const problem = `${name} differs in ${differences.join(", ")}, and its images keep its values. ${remedy}`;
+  if (differences.some((path) => path.includes(".build.args."))) throw invalid(`${problem}. ${override}`);
+  warn(`WARNING: ${problem}`);
 }
 
 /** Fetches an environment's services and commit. Throws if a failed or unfinished update may have left mixed versions. */

@@ -1,5 +1,6 @@
 import type { Service } from "@creel/shared/api/services";
 import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { lossLines, refuseLosses } from "@creel/shared/losses";
 import type { DeployedService } from "../../../compose/convert/deployment.ts";
@@ -101,7 +102,13 @@ async function deploy(
   for (const change of changes) print(changeLine(change));
   warnOfIgnored(context, body, response);
   // A queued deployment's changes are not known until it starts.
-  if (changes.length === 0 && !Deployment.Behind) print(`Nothing to change in stack ${name}`);
+  if (changes.length === 0 && !Deployment.Behind) {
+    if (prepared.withheld.length > 0 && (New || Deployment.State === "completed"))
+      throw invalid(
+        `nothing was deployed, and stack ${name} may run an outdated ${prepared.withheld.join(", ")}: to update, add --pull always; to keep it, add --pull missing or set pull_policy: missing`,
+      );
+    print(`Nothing to change in stack ${name}`);
+  }
 
   const { outcome = {} } = o;
   const isUnchanged = !New && Deployment.State === "completed";
