@@ -130,7 +130,7 @@ function readStack(
     secrets: all.secrets ?? {},
     configs: all.configs ?? {},
   };
-  const fallbacks = takeFallbacks(model.services);
+  const fallbacks = takeFallbacks(model);
   const { positions, localPaths, variables } = sources;
   const isIncomplete = o.namesOnly || variables.size > 0;
   const contents: Contents = isIncomplete

@@ -296,6 +296,8 @@ export interface FileObject {
   file?: string;
   environment?: string;
   content?: string;
+  /** Only while the files are merged: the unset variables in `content`, separated by commas. See fallbacks.ts. */
+  unset?: string;
   labels?: Record<string, string>;
   driver?: string;
   driver_opts?: Record<string, string>;

@@ -223,7 +223,7 @@ export class Project {
     });
     if (raw) collectVariables(node, this.#state.variables);
     const model = composeFile(raw ? node : substitute(node, this.lookup, problems), scope) ?? {};
-    if (!raw) markFallbacks(model.services ?? {}, node, this.lookup);
+    if (!raw) markFallbacks(model, node, this.lookup);
     return { path, model, services: model.services ?? {}, cleared, positions: scope.positions };
   }
 

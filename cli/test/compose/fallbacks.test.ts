@@ -31,6 +31,31 @@ services:
     assert.deepEqual(fallbacks({ "a.yaml": base, "b.yaml": override }), ["environment.A A"]);
   });
 
+  it("include labels, ports, the user and inline configs, but not the image", () => {
+    const base = `services:
+  web:
+    image: app:\${TAG:-1}
+    user: \${OWNER:-0}
+    labels: [team=$TEAM]
+    deploy: {labels: {creel.http.allow: "\${OFFICE:-0.0.0.0/0}", creel.accept-loss: "\${ACCEPT:-value:A}"}}
+    ports: ["\${BIND:-0.0.0.0}:5432:5432", "5433:5432", {target: 80, published: "\${PORT:-80}"}]
+    configs: [cf, {source: other, target: /etc/other}]
+configs: {cf: {content: "pw=\${CF:-dev}"}, other: {content: "a$OTHER"}}`;
+    const lasting = [
+      "configs./cf CF",
+      "deploy.labels.creel.http.allow OFFICE",
+      "labels.team TEAM",
+      "ports BIND",
+    ];
+    assert.deepEqual(
+      fallbacks({ "a.yaml": base }),
+      [...lasting, "configs./etc/other OTHER", "ports PORT", "user OWNER"].sort(),
+    );
+    const override = `services: {web: {user: !reset null, ports: ["8080:80"]}}
+configs: {other: {content: fixed}}`;
+    assert.deepEqual(fallbacks({ "a.yaml": base, "b.yaml": override }), lasting);
+  });
+
   it("include an optional env file that is missing", () => {
     const files = { "a.yaml": "services: {web: {image: app, env_file: [{path: web.env, required: false}]}}" };
     assert.deepEqual(fallbacks(files), ["env_file web.env"]);

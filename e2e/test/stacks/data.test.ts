@@ -159,7 +159,7 @@ describe("the data of a stack", function () {
     for (const node of ["node1", "node2"]) {
       const name = `imported-${node}`;
       const app = service(`volumes: ["${name}:/data"]`);
-      const site = project("import", {
+      const site = project(`import-${node}`, {
         "compose.yaml": `services: {app: ${app}}\nvolumes: {${name}: {external: true}}`,
       });
       await fixture.lab.rest(node).post("/volumes/create", { Name: name });

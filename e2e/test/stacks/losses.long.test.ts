@@ -59,6 +59,51 @@ volumes: {${name}: {}}`,
     assert.equal(await blog.sh("db", "cat /data/file"), "posts");
   });
 
+  it("is refused for a volume at another path, a renamed service, and another volume after down", async () => {
+    const compose = (key: string, mount: string): Record<string, string> => ({
+      "compose.yaml": `services: {${key}: {${IDLE}, volumes: ["${mount}"]}}\nvolumes: {old: {}, new: {}}`,
+    });
+    const shop = project("order");
+    await shop.write(compose("db", "old:/data")).ok(...UP);
+    await shop.sh("db", "echo orders > /data/file");
+    assert.match(
+      await shop.write(compose("db", "old:/srv")).fails(...UP),
+      /--accept-loss data:old@\/data:old@\/srv\n/,
+    );
+    assert.match(
+      await shop.write(compose("store", "new:/data")).fails(...UP),
+      /--accept-loss data:old:new\n/,
+    );
+    for (const down of [["down", "db"], ["down"]]) {
+      await shop.write(compose("db", "old:/data")).ok(...down);
+      assert.match(await shop.write(compose("db", "new:/data")).fails(...UP), /--accept-loss data:old:new\n/);
+      await shop.write(compose("db", "old:/data")).ok(...UP);
+    }
+    await shop.write(compose("store", "old:/data")).ok(...UP, "--prune");
+    assert.equal(await shop.sh("store", "cat /data/file"), "orders");
+    await shop.ok("down", "--volumes", "--yes");
+    await shop.write(compose("store", "new:/data")).ok(...UP);
+  });
+
+  it("is refused for a label, a port and a config that fall back, also if a built service is renamed", async () => {
+    const compose = (key: string): Record<string, string> => ({
+      "compose.yaml": `services:
+  ${key}: {build: ., command: sleep 1000, restart: always, stop_signal: SIGKILL, configs: [cf], labels: {team: $TEAM}, ports: ["\${BIND:-0.0.0.0}:8099:80"]}
+configs: {cf: {content: "pw=\${CF:-dev}"}}`,
+    });
+    const app = project("keys").write({
+      Dockerfile: "FROM busybox",
+      ".env": "TEAM=a\nBIND=127.0.0.1\nCF=real",
+    });
+    await app.write(compose("web")).ok(...UP);
+    rmSync(join(app.dir, ".env"));
+    for (const key of ["web", "app"])
+      assert.match(
+        await app.write(compose(key)).fails(...UP, "--prune"),
+        /^ +--accept-loss value:TEAM --accept-loss value:BIND --accept-loss value:CF$/m,
+      );
+  });
+
   it("asks once in a terminal", async () => {
     const wiki = project("wiki");
     await wiki.write(withVolume("old")).ok(...UP);

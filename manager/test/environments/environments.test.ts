@@ -77,7 +77,8 @@ describe("environments on the leader", () => {
     up("backup", { ...CHECKOUT, repository: "git/tools" }, "uploads", { volumeLabels: {} });
     up("report", CHECKOUT, "uploads", { readOnly: true });
     up("t", { ...STAGING, sharing: undefined }, "uploads");
-    up("t", STAGING, "uploads", { target: "/other" });
+    const acceptLosses = ["data:uploads@/data:uploads@/other"];
+    up("t", STAGING, "uploads", { target: "/other" }, { acceptLosses });
   });
 
   it("must be named, until a deployment resets that", () => {

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { ConfigReference } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { Deploy, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { hasEnded } from "@creel/shared/kinds/deployment";
+import { hasEnded, stackValue } from "@creel/shared/kinds/deployment";
+import { removalsOf } from "../../src/features/removals/requests.ts";
 import { findLosses } from "../../src/features/stacks/losses/find.ts";
 import type { ComparedStack } from "../../src/features/stacks/losses/stack.ts";
 import { Cluster } from "./cluster.ts";
@@ -19,13 +21,15 @@ interface Keys {
   /** Container ports that the file publishes without an address. */
   ports?: number[];
   declaredPorts?: number[];
+  /** The address of the declared ports. */
+  hostIp?: string;
 }
 type Services = Record<string, Keys>;
 
 function servicesOf(services: Services): StackService[] {
   return Object.entries(services).map(([key, keys]) => {
     const { image = "app:1", volumes = [], env = [], args = [], unset = {}, labels = {} } = keys;
-    const { ports = [], declaredPorts = [] } = keys;
+    const { ports = [], declaredPorts = [], hostIp = "" } = keys;
     const mounts = volumes.map((text) => {
       const [source = "", target = "", mode] = text.split(":");
       return { type: source.startsWith("/") ? "bind" : "volume", source, target, readOnly: mode === "ro" };
@@ -38,7 +42,7 @@ function servicesOf(services: Services): StackService[] {
         mode: { $case: "replicated", value: { replicas: 1 } },
         task: { container: { image, mounts, env, args } },
         endpoint: {
-          ports: [...ports, ...declaredPorts].map((targetPort) => ({ protocol: "tcp", targetPort })),
+          ports: [...ports, ...declaredPorts].map((targetPort) => ({ protocol: "tcp", targetPort, hostIp })),
         },
       },
       fallbacks: Object.entries(unset).map(([key, unset]) => ({ key, unset })),
@@ -54,6 +58,7 @@ function stackOf(services: Services): ComparedStack {
 
 const db = (...volumes: string[]): Services => ({ db: { volumes } });
 const web = (keys: Keys): Services => ({ web: keys });
+const moved = (keys: Keys): Services => ({ db: { volumes: ["s_a:/srv/files"], ...keys } });
 const site = (labels: Record<string, string>, more: Keys = {}): Services => {
   const all = Object.entries({ hosts: "a.test", port: "80", ...labels });
   return web({ labels: Object.fromEntries(all.map(([name, value]) => [`http.${name}`, value])), ...more });
@@ -89,7 +94,27 @@ const CHANGES: [string, Services, Services, string][] = [
     "",
   ],
   ["a removed service", db("s_a:/data"), {}, ""],
-  ["another target", db("s_a:/data"), db("s_a:/srv"), ""],
+  ["another target", db("s_a:/data"), db("s_a:/srv"), "data:a@/data:a@/srv"],
+  ["the parent of the target", db("s_a:/pg/data"), db("s_a:/pg"), "data:a@/pg/data:a@/pg"],
+  [
+    "another target of a renamed service",
+    db("s_a:/data"),
+    web({ volumes: ["s_a:/srv"] }),
+    "data:a@/data:a@/srv",
+  ],
+  [
+    "another target with an unrelated variable",
+    db("s_a:/data"),
+    moved({ env: ["A=1"] }),
+    "data:a@/data:a@/srv/files",
+  ],
+  ["another target with another image", db("s_a:/data"), moved({ image: "app:2" }), ""],
+  ["another target with a variable", db("s_a:/data"), moved({ env: ["PGDATA=/srv/files/18"] }), ""],
+  ["another target with a relative argument", db("s_a:/data"), moved({ args: ["--dir=files"] }), ""],
+  ["the default target again", moved({ env: ["PGDATA=/srv/files/18"] }), db("s_a:/data"), ""],
+  ["one of two targets dropped", db("s_a:/data", "s_a:/srv"), db("s_a:/srv"), ""],
+  ["a wider mount with the data in its place", db("/srv/x/db:/app/db"), db("/srv/x:/app"), ""],
+  ["a renamed service with its volume", db("s_a:/data"), web({ volumes: ["s_a:/data"] }), ""],
   ["an added volume", db("s_a:/data"), db("s_a:/data", "s_b:/data/logs"), ""],
   ["the parent of a path", db("/srv/x/db:/data"), db("/srv/x:/data"), ""],
   ["the first replica's volume", db("s_a-{{.Task.Slot}}:/data"), db("s_a-1:/data"), ""],
@@ -116,6 +141,43 @@ const CHANGES: [string, Services, Services, string][] = [
     web({ env: ["KEY=a:"], unset: { "environment.KEY": "B" } }),
     "value:B",
   ],
+  [
+    "a label",
+    site({ allow: "10.0.0.1" }),
+    site({ allow: "10.0.0.0/8" }, { unset: { "deploy.labels.creel.http.allow": "OFFICE" } }),
+    "value:OFFICE",
+  ],
+  [
+    "a port's address",
+    web({ declaredPorts: [80], hostIp: "127.0.0.1" }),
+    web({ declaredPorts: [80], unset: { ports: "BIND" } }),
+    "value:BIND",
+  ],
+  [
+    "an added port with a default",
+    web({ ports: [80] }),
+    web({ ports: [80, 81], unset: { ports: "PORT" } }),
+    "",
+  ],
+  [
+    "a value of a renamed service",
+    web({ env: ["KEY=1"] }),
+    { app: { env: ["KEY="], unset: KEY } },
+    "value:KEY",
+  ],
+  [
+    "a value of a renamed service that is built",
+    web({ image: "s_web:1", env: ["KEY=1"] }),
+    { app: { image: "s_app:2", unset: KEY } },
+    "value:KEY",
+  ],
+  [
+    "a default of a renamed service",
+    web({ env: ["KEY=1"], unset: KEY }),
+    { app: { env: ["KEY=0"], unset: KEY } },
+    "",
+  ],
+  ["a value of another program", web({ env: ["KEY=1"] }), { app: { image: "x", unset: KEY } }, ""],
   ["an edited default", web({ env: ["KEY=1"], unset: KEY }), web({ env: ["KEY=0"], unset: KEY }), ""],
   ["a default that equals the value", web({ env: ["KEY=1"] }), web({ env: ["KEY=1"], unset: KEY }), ""],
   ["a default for an empty value", web({ env: ["KEY="] }), web({ env: ["KEY=1"], unset: KEY }), ""],
@@ -129,6 +191,13 @@ const CHANGES: [string, Services, Services, string][] = [
     site(AUTH),
     "open:a.test:allow",
   ],
+  [
+    "an allow list that admits everyone",
+    site({ allow: "10.0.0.0/8" }),
+    site({ allow: "10.0.0.0/8,0.0.0.0/0" }),
+    "open:a.test:allow",
+  ],
+  ["a removed allow list that admitted everyone", site({ allow: "0.0.0.0/0,::/0" }), site({}), ""],
   ["a removed route for protected pages", site(ADMIN), site({}), "open:a.test/admin:auth"],
   [
     "a second host without the protection",
@@ -224,6 +293,74 @@ describe("the leader's check for losses", () => {
     up({ ...db("s_a:/data"), ...web({ volumes: ["s_a:/data"] }) });
     assert.equal(up(db(), { partial: true }), "completed");
     assert.throws(() => up(web({}), { partial: true }), /--accept-loss data:a:none/);
+  });
+
+  it("refuses a config whose content falls back, but not one whose default is edited", () => {
+    const deploy = (text: string, unset: Record<string, string> = {}): string => {
+      const value = stackValue("s", Buffer.from(text));
+      const services = servicesOf(web({ unset }));
+      for (const { spec } of services)
+        spec.task.container.configs = [ConfigReference.fromPartial({ name: "s_cf", file: { name: "cf" } })];
+      const configs = [
+        { spec: { name: "s_cf", labels: { "com.docker.stack.namespace": "s" } }, value: value.id },
+      ];
+      return up({}, { content: { services, configs }, values: [value] });
+    };
+    const unset = { "configs./cf": "CF" };
+    assert.deepEqual(
+      [deploy("dev", unset), deploy("test", unset), deploy("real")],
+      Array(3).fill("completed"),
+    );
+    assert.throws(() => deploy("dev", unset), /--accept-loss value:CF$/m);
+    assert.equal(deploy("real", unset), "completed");
+  });
+
+  describe("whatever the order of commands", () => {
+    const renamed: Services = { redis: { volumes: ["s_b:/data"] } };
+    const refusal = /--accept-loss data:a:b$/m;
+    const prune = { prune: true };
+    function nodeHas(...volumes: string[]): void {
+      for (const { id } of sim.view.nodes()) sim.setVolumes(id, id === "a" ? volumes : []);
+    }
+    function down(): void {
+      sim.request("removeStack", RemoveStack.fromPartial({ stack: "s" }));
+      sim.runUntil(() => removalsOf(sim.view, "s").length === 0);
+    }
+    beforeEach(() => {
+      nodeHas("s_a");
+      assert.equal(up(db("s_a:/data"), { record: {} }), "completed");
+    });
+
+    it("refuses a renamed service beside its orphan, and asks only once", () => {
+      assert.throws(() => up(renamed), refusal);
+      up(renamed, { acceptLosses: ["data:a:b"] });
+      assert.equal(up(renamed, prune), "completed");
+      assert.equal(up({ ...renamed, queue: { volumes: ["s_c:/data"] } }), "completed");
+    });
+
+    it("refuses to prune a service after a partial deployment has added its successor", () => {
+      up(renamed, { partial: true });
+      assert.throws(() => up(renamed, prune), refusal);
+    });
+
+    it("lets one of two services go that were deployed together", () => {
+      up(renamed, { partial: true });
+      up({ ...db("s_a:/data"), ...renamed, ...web({ image: "x" }) });
+      assert.equal(up(renamed, prune), "completed");
+    });
+
+    for (const [title, remove] of [
+      ["the service", () => up(web({ image: "x" }), prune)],
+      ["the stack", () => down()],
+    ] as const)
+      it(`refuses another volume after the removal of ${title}, while the data exists`, () => {
+        remove();
+        for (const services of [db("s_b:/data"), renamed]) assert.throws(() => up(services), refusal);
+        assert.equal(up(db("s_a:/data"), { record: {} }), "completed");
+        remove();
+        nodeHas();
+        assert.equal(up(db("s_b:/data")), "completed");
+      });
   });
 
   it("knows a default from the history, and takes a label for a value only once", () => {

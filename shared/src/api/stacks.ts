@@ -28,7 +28,7 @@ const DependencySchema = Type.Object({
 });
 
 const FallbackSchema = Type.Object({
-  /** `environment.NAME`, `command`, `entrypoint` or `env_file`. */
+  /** Such as `command`, `ports`, `env_file`, `environment.NAME`, `deploy.labels.NAME` or `configs.PATH`. */
   Key: Type.String({ maxLength: 4_096 }),
   /** The unset variable. For `env_file`, the source that may lack any variable: a missing file, or `creel env`. */
   Unset: Type.String({ maxLength: 4_096 }),

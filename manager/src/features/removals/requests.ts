@@ -12,6 +12,7 @@ import type { Proposal, RequestContext } from "../../control/proposal.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { checkTarget } from "../environments/target.ts";
 import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
+import { rememberServices } from "../stacks/losses/history.ts";
 import { objectsOf } from "./objects.ts";
 import { REMOVAL } from "./steps.ts";
 
@@ -37,6 +38,7 @@ export function removeStack(request: RemoveStack, { view }: RequestContext): Pro
     procedure.notes.push({ text: `Nothing found in stack: ${stack}`, warning: true });
   const writes = [
     PROCEDURES.put(procedure, ABSENT),
+    ...rememberServices(view, request),
     ...deploymentsOf(view, stack).map(({ id }) => DEPLOYMENTS.remove(id)),
   ];
   return { actions: [write(writes)], id: procedure.id, warnings: [] };

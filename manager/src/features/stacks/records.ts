@@ -49,6 +49,7 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
     paths: [...paths.values()],
     source: sourceAfter(view, request),
     repositories: [...new Set([recordOf(view, stack), record].flatMap(repositoriesOf))],
+    removedServices: recordOf(view, stack)?.removedServices,
     ...mountedVolumes(view, stack, content),
   });
   return isDeepStrictEqual(next, stored && StackRecord.fromPartial({ ...stored, meta: undefined }))

@@ -10,31 +10,39 @@ import { factsIn } from "@creel/shared/service-facts";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { dataLoss, lostMounts } from "./data.ts";
+import { recordedFiles, runningFiles } from "./files.ts";
 import { findLosses } from "./find.ts";
+import { newcomersBeside, removedServices } from "./history.ts";
 import type { ComparedService, ComparedStack } from "./stack.ts";
-import { valuesAt } from "./values.ts";
+import { settingAt } from "./values.ts";
+
+type Content = { services: ComparedService[] } & Partial<Pick<StackContent, "secrets" | "configs">>;
+
+const withFiles = (content: Content): ComparedService[] =>
+  content.services.map((each) => ({ ...each, files: recordedFiles(content, each.spec) }));
 
 /** The stack as it runs. A key has a fallback if a deployment that began has given it its current value that way. */
 export function runningStack(view: StoreView, name: string): ComparedStack {
   const begun = deploymentsOf(view, name).filter(({ startedAt }) => startedAt > 0);
   const recorded = Map.groupBy(
-    begun.flatMap(({ content }) => contentOf(view, content).services),
+    begun.flatMap(({ content }) => withFiles(contentOf(view, content))),
     ({ spec }) => spec.name,
   );
   const services = view
     .servicesOfStack(name)
     .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
-    .map(({ spec }) => ({
-      spec,
-      undeclaredPorts: [],
-      fallbacks: (recorded.get(spec.name) ?? []).flatMap((each) =>
-        each.fallbacks.filter(({ key }) => isDeepStrictEqual(valuesAt(each.spec, key), valuesAt(spec, key))),
-      ),
-    }));
+    .map(({ spec }): ComparedService => {
+      const service = { spec, files: runningFiles(view, name, spec), undeclaredPorts: [], fallbacks: [] };
+      const fallbacks = (recorded.get(spec.name) ?? []).flatMap((each) =>
+        each.fallbacks.filter(({ key }) => isDeepStrictEqual(settingAt(each, key), settingAt(service, key))),
+      );
+      return { ...service, fallbacks, newcomers: newcomersBeside(begun, spec.name) };
+    });
   const record = recordOf(view, name);
   return {
     name,
     services,
+    removed: removedServices(view, name),
     repositories: repositoriesOf(record),
     configurationPaths: (record?.paths ?? [])
       .filter(({ kind, nodePath }) => kind === PathKind.PATH_KIND_CONFIGURATION && nodePath !== "")
@@ -47,11 +55,16 @@ export function runningStack(view: StoreView, name: string): ComparedStack {
 export function wantedStack(
   running: ComparedStack,
   { untouched, remove }: Pick<Deployment, "untouched" | "remove">,
-  { services }: { services: ComparedService[] },
+  content: Content,
 ): ComparedStack {
-  const applied = services.filter(({ spec }) => !untouched.includes(spec.name));
+  const applied = withFiles(content).filter(({ spec }) => !untouched.includes(spec.name));
   const gone = new Set([...remove, ...applied.map(({ spec }) => spec.name)]);
-  const others = running.services.filter(({ spec }) => !gone.has(spec.name));
+  const others = running.services
+    .filter(({ spec }) => !gone.has(spec.name))
+    .map((each) => ({
+      ...each,
+      isOrphan: !content.services.some(({ spec }) => spec.name === each.spec.name),
+    }));
   return { ...running, services: [...applied, ...others], repositories: [] };
 }
 

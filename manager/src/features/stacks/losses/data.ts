@@ -1,15 +1,16 @@
 // The loss `data`: a service would run without the data that it has.
 import { posix } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { isWithin } from "@creel/shared/data-files";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import { withoutTag } from "@creel/shared/image-reference";
 import { newLoss } from "@creel/shared/losses";
 import { classifyMount, dataMounts } from "@creel/shared/mount-kinds";
 import { mountText, policyOf } from "@creel/shared/policy";
 import { EPHEMERAL_PATH } from "@creel/shared/volume-mounts";
-import { type ComparedStack, serviceNamed, shortName } from "./stack.ts";
+import { predecessorsOf } from "./predecessors.ts";
+import { type ComparedService, type ComparedStack, serviceNamed, shortName } from "./stack.ts";
 
 const mountsOf = ({ task }: ServiceSpec): Mount[] => task.container.mounts;
 const targetOf = ({ target }: Mount): string => posix.resolve("/", target);
@@ -24,7 +25,7 @@ const reaches = (mount: Mount, data: Mount): boolean =>
   (mount.source === data.source && mount.subpath === data.subpath) ||
   (classifyMount(mount).storage !== "task" && isWithin(placeOf(mount), placeOf(data)));
 
-/** A mount with data, and the one that takes its place, if any. */
+/** A mount with data, and the one that takes its place or has it at another path, if any. */
 export interface LostMount {
   service: string;
   before: Mount;
@@ -37,25 +38,55 @@ export function lostMounts(running: ComparedStack, wanted: ComparedStack): LostM
       (mount) => !EPHEMERAL_PATH.test(mount.target) && !running.configurationPaths.includes(mount.source),
     );
   const isKept = (data: Mount): boolean =>
-    wanted.services.some(({ spec }) => mountsOf(spec).some((mount) => reaches(mount, data)));
-  const removed = running.services.filter(({ spec }) => !serviceNamed(wanted, spec.name));
-  return wanted.services.flatMap(({ spec }) => {
-    const same = serviceNamed(running, spec.name);
-    // A new service with the image of a removed one may be that service under another name.
-    const earlier = same ? [same] : removed.filter((each) => imageOf(each.spec) === imageOf(spec));
-    return earlier
-      .filter((each) => !isCache(each.spec) && !isCache(spec))
-      .flatMap(({ spec: old }) =>
-        dataOf(old).flatMap((before) => {
-          const after = replacementOf(before, old, spec);
-          const isLost = same ? after || !isKept(before) : after && !isKept(before);
-          return isLost ? { service: spec.name, before, after } : [];
+    wanted.services.some(
+      ({ spec, isOrphan }) => !isOrphan && mountsOf(spec).some((mount) => reaches(mount, data)),
+    );
+  return wanted.services.flatMap((next) => {
+    const service = next.spec.name;
+    return predecessorsOf(running, wanted, next)
+      .filter((old) => !isCache(old.spec) && !isCache(next.spec))
+      .flatMap((old) =>
+        dataOf(old.spec).flatMap((before) => {
+          const owner = old.spec.name;
+          const replacement = replacementOf(before, old.spec, next.spec);
+          const isDropped = !isKept(before);
+          // It takes more evidence if it is only a guess that the service continues this one.
+          const isSame = old === serviceNamed(running, service);
+          const isLost = isSame ? replacement || isDropped : replacement && isDropped;
+          const after = isLost ? replacement : misplacedMount(before, old, next);
+          return isLost || after ? { service, owner, before, after } : [];
         }),
       );
   });
 }
 
-const imageOf = ({ task }: ServiceSpec): string => withoutTag(task.container.image);
+/** The mount that has `data` at another path, although nothing suggests that the program looks for it there. */
+function misplacedMount(data: Mount, old: ComparedService, next: ComparedService): Mount | undefined {
+  const reaching = mountsOf(next.spec).filter((mount) => reaches(mount, data));
+  const isInPlace = (mount: Mount): boolean =>
+    posix.join(targetOf(mount), posix.relative(placeOf(mount), placeOf(data))) === targetOf(data) ||
+    mountsOf(old.spec).some((each) => targetOf(each) === targetOf(mount) && reaches(each, data));
+  const [moved] = reaching;
+  if (!moved || reaching.some(isInPlace)) return undefined;
+  const hasOtherProgram =
+    (["image", "dir"] as const).some(
+      (key) => old.spec.task.container[key] !== next.spec.task.container[key],
+    ) ||
+    (old.files && next.files && !isDeepStrictEqual(old.files, next.files));
+  const isToldSo = pointsTo(next.spec, old.spec, moved) || pointsTo(old.spec, next.spec, data);
+  return hasOtherProgram || isToldSo ? undefined : moved;
+}
+
+/** Whether a setting of `spec` that `other` lacks has the mount's path, or ends in its last part, as a relative path does. */
+function pointsTo(spec: ServiceSpec, other: ServiceSpec, mount: Mount): boolean {
+  const settingsOf = ({ task: { container } }: ServiceSpec): string[] =>
+    [container.env, container.command, container.args].flat();
+  const path = targetOf(mount);
+  return settingsOf(spec)
+    .filter((text) => !settingsOf(other).includes(text))
+    .some((text) => text.includes(path) || text.endsWith(posix.basename(path)));
+}
+
 const isCache = (spec: ServiceSpec): boolean => policyOf(spec).data.isCache;
 
 /** The other storage that the service would find where it has `data` today. */
@@ -75,14 +106,19 @@ function replacementOf(data: Mount, old: ServiceSpec, next: ServiceSpec): Mount 
 }
 
 export function dataLoss(stack: ComparedStack, { service, before, after }: LostMount): Loss {
-  const places = [before, after].map((mount) => (mount ? placeOf(mount) : "none"));
+  const isMoved = after !== undefined && reaches(after, before);
+  const places = [before, after].map((mount) =>
+    mount ? placeOf(mount) + (isMoved ? `@${targetOf(mount)}` : "") : "none",
+  );
   const short = places.map((place) => shortName(stack, place));
   const describe = (mount: Mount): string => posix.join(mountText(mount), mount.subpath);
+  const data = `its data in ${describe(before)}`;
+  let outcome = after ? `get ${describe(after)} in place of ${data}` : `run without ${data}`;
+  if (isMoved)
+    outcome = `have ${data} at ${after.target}, but nothing tells it to stop using ${before.target}`;
   return newLoss("data", short[0] === short[1] ? places : short, {
     service,
-    text: after
-      ? `${service} would get ${describe(after)} in place of its data in ${describe(before)}`
-      : `${service} would run without its data in ${describe(before)}`,
+    text: `${service} would ${outcome}`,
     advice: `To keep using that data, mount it at ${before.target}. If your checkout is outdated, update it`,
   });
 }

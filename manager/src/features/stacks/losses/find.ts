@@ -13,7 +13,7 @@ export function findLosses(running: ComparedStack, wanted: ComparedStack): Loss[
   const all = [
     ...projectLosses(running.repositories, wanted.repositories[0]),
     ...lostMounts(running, wanted).map((lost) => dataLoss(wanted, lost)),
-    ...valueLosses(running, wanted),
+    ...valueLosses(running, wanted, () => true),
     ...routeLosses(running, wanted),
     ...portLosses(running, wanted),
   ];

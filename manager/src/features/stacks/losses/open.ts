@@ -18,13 +18,15 @@ interface Protection {
   isOn(route: LabelledRoute): boolean;
 }
 
+const isEveryone = (subnet: string): boolean => subnet.endsWith("/0");
+
 const PROTECTIONS: Protection[] = [
   {
     name: "auth",
     noun: "authentication",
     isOn: ({ basicAuth, rules }) => basicAuth !== "" || rules?.forwardAuth !== undefined,
   },
-  { name: "allow", noun: "allow list", isOn: ({ allow }) => allow.length > 0 },
+  { name: "allow", noun: "allow list", isOn: ({ allow }) => allow.length > 0 && !allow.some(isEveryone) },
 ];
 
 /** An address that a visitor requests. */
