@@ -1,6 +1,7 @@
 // Records which keys of a service fell back to a default, or to nothing, so that the managers can tell a lost value from an edit.
 import { posix } from "node:path";
 import type { Fallback } from "@creel/shared/api/stacks";
+import { isLossAcceptance } from "@creel/shared/policy";
 import type { Model, Service } from "./model.ts";
 import { STORED_ENV_KEY } from "./stored-env.ts";
 import { expand, type Lookup } from "./variables.ts";
@@ -74,7 +75,7 @@ function mergedKeys(service: Service, model: Model): [key: string, names: string
   const { unset = {}, ports = [] } = service;
   const entries = Object.entries(MAPPINGS).flatMap(([path, mappingOf]) =>
     Object.keys(mappingOf(service) ?? {})
-      .filter((key) => key !== "creel.accept-loss")
+      .filter((key) => !isLossAcceptance(key))
       .map((key) => `${path}.${key}`),
   );
   const plain = [...VALUES.filter((key) => key in service), ...entries, "env_file"];

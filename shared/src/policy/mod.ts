@@ -9,6 +9,7 @@ export { areRelated } from "./dependencies.ts";
 export { hostnameSource, type Identity, mountsApiSocket } from "./identity.ts";
 export {
   acceptedRisksIn,
+  isLossAcceptance,
   policyOf,
   policyOfTask,
   type ServicePolicy,

@@ -227,3 +227,6 @@ function reportUnused(settings: Settings, spec: PolicySpec, policy: SpecPolicy):
   if (spec.task?.container?.selinuxLabel)
     settings.ignored("the SELinux label has no effect: Creel sets no labels");
 }
+
+/** Whether a label only accepts losses, so that it configures nothing of a running service. */
+export const isLossAcceptance = (label: string): boolean => label === "creel.accept-loss";

@@ -9,10 +9,10 @@ import { refuseLosses, removalLosses } from "@creel/shared/losses";
 import { withStoredDeclarations } from "@creel/shared/owners";
 import { validStackName } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
+import { rememberServices } from "../../state/removed-services.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { checkTarget } from "../environments/target.ts";
 import { newProcedure, runningProcedures } from "../procedures/procedure.ts";
-import { rememberServices } from "../stacks/losses/history.ts";
 import { objectsOf } from "./objects.ts";
 import { REMOVAL } from "./steps.ts";
 

@@ -8,11 +8,12 @@ import { refuseLosses, repositoriesOf, toLoss, withAccepted } from "@creel/share
 import { acceptedRisksIn, policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import { removedServices } from "../../../state/removed-services.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { dataLoss, lostMounts } from "./data.ts";
 import { recordedFiles, runningFiles } from "./files.ts";
 import { findLosses } from "./find.ts";
-import { newcomersBeside, removedServices } from "./history.ts";
+import { newcomersBeside } from "./predecessors.ts";
 import type { ComparedService, ComparedStack } from "./stack.ts";
 import { settingAt } from "./values.ts";
 

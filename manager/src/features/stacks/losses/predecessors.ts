@@ -1,8 +1,18 @@
 // Which services a wanted one continues. Its name alone does not tell: it may be renamed, or have been removed in between.
 import { posix } from "node:path";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { withoutTag } from "@creel/shared/image-reference";
 import { type ComparedService, type ComparedStack, serviceNamed } from "./stack.ts";
+
+/** The services that partial deployments have added since one has looked at `name`. Any of them may be its successor. */
+export function newcomersBeside(begun: Deployment[], name: string): string[] {
+  return begun
+    .slice(begun.findLastIndex(({ untouched }) => !untouched.includes(name)) + 1)
+    .flatMap(({ changes }) => changes)
+    .filter(({ kind, action }) => kind === "service" && action === "create")
+    .map((change) => change.name);
+}
 
 /** The image without its version. Built images are named after their service, so they all count as one program. */
 function programOf({ name, task }: ServiceSpec): string {

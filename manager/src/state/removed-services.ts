@@ -1,30 +1,22 @@
-// What the check for losses knows of a stack's past, so that its result does not depend on the order of commands.
+// The services that a stack had, so that the check for losses does not depend on the order of commands.
 
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
-import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
 import { recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { classifyMount, dataMounts } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
-import type { StoreView } from "../../../state/store/mod.ts";
-import type { ComparedService } from "./stack.ts";
+import type { StoreView } from "./store/mod.ts";
 
-/** The services that partial deployments have added since one has looked at `name`. Any of them may be its successor. */
-export function newcomersBeside(begun: Deployment[], name: string): string[] {
-  return begun
-    .slice(begun.findLastIndex(({ untouched }) => !untouched.includes(name)) + 1)
-    .flatMap(({ changes }) => changes)
-    .filter(({ kind, action }) => kind === "service" && action === "create")
-    .map((change) => change.name);
-}
+type RemovedService = Pick<StackService, "spec" | "fallbacks" | "undeclaredPorts">;
 
 /** The services that the stack had, as last deployed. They lack the volumes that are deleted, or that ended with them. */
-export function removedServices(view: StoreView, stack: string): ComparedService[] {
-  const known: ComparedService[] = [
+export function removedServices(view: StoreView, stack: string): RemovedService[] {
+  const known: RemovedService[] = [
     ...(recordOf(view, stack)?.removedServices ?? []).map((spec) => ({
       spec,
       fallbacks: [],
