@@ -147,6 +147,7 @@ const stackLogs = lazy(() => import("./commands/stack/logs.ts"));
 const stackPortForward = lazy(() => import("./commands/stack/port-forward.ts"));
 const stackRemove = lazy(() => import("./commands/stack/remove.ts"));
 const stackRestart = lazy(() => import("./commands/stack/restart.ts"));
+const stackRollback = lazy(() => import("./commands/stack/rollback.ts"));
 const stackRun = lazy(() => import("./commands/stack/run.ts"));
 const stackConfig = lazy(() => import("./commands/stack/config.ts"));
 const stacks = lazy(() => import("./commands/stack/stacks.ts"));
@@ -630,7 +631,7 @@ export const groups: CommandGroup[] = [
       command("restart", "replace a stack's containers with a rolling update", stackRestart.restart),
       command("rm", "remove stacks", stackRemove.rm, "remove down"),
       command("cancel", "cancel running or queued deployments", stackHistory.cancel),
-      command("rollback", "roll back to an earlier deployment", stackHistory.rollback),
+      command("rollback", "roll back to an earlier deployment", stackRollback.rollback),
       command("run", "run a one-off task of a service", stackRun.run),
       command("services", "list the services of a stack", stacks.services),
     ],

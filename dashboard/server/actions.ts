@@ -47,7 +47,7 @@ interface Change {
 const isBackupAction = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
 
 export function parseAction(body: unknown): Action {
-  const { Kind, ID, From, Snapshot, Replicas, To, Version } = Object(body) as Action;
+  const { Kind, ID, From, Snapshot, Replicas, To, Values, AcceptLosses, Version } = Object(body) as Action;
   if (!KINDS.includes(Kind) || typeof ID !== "string" || ID === "") throw invalid("unknown dashboard action");
   if (Kind === "scale" && !(Number.isSafeInteger(Replicas) && Replicas! >= 0))
     throw invalid("the number of replicas must be a whole number");
@@ -63,6 +63,9 @@ export function parseAction(body: unknown): Action {
     Version,
     ...(typeof From === "string" && { From }),
     ...(typeof Snapshot === "string" && { Snapshot }),
+    // The API validates these.
+    ...(Values && { Values }),
+    ...(AcceptLosses && { AcceptLosses }),
   };
 }
 
@@ -132,9 +135,9 @@ async function send(client: RestClient, action: Action): Promise<AppliedChange> 
   return { Warnings: response?.Warnings ?? [] };
 }
 
-const stackRollback = ({ ID: name, To }: Action, author: string) => ({
+const stackRollback = ({ ID: name, To, Values, AcceptLosses }: Action, author: string) => ({
   params: { name },
-  body: { To, Author: author },
+  body: { To, Values, AcceptLosses, Author: author },
 });
 
 async function lastDeployment(client: RestClient, stack: string): Promise<number> {

@@ -60,9 +60,9 @@ describe("a dashboard action", () => {
     [{ Kind: "cancel-drain", ID: "p1" }, "/creel/procedures/:id/cancel", { params: { id: "p1" } }],
     [{ Kind: "drain", ID: "n1" }, "/creel/nodes/:id/drain", { params: { id: "n1" } }],
     [
-      { Kind: "rollback-stack", ID: "shop", To: 3 },
+      { Kind: "rollback-stack", ID: "shop", To: 3, Values: "keep", AcceptLosses: ["data:a:b"] },
       "/creel/stacks/:name/rollback",
-      { ...shop, body: { To: 3, Author: "ana" } },
+      { ...shop, body: { To: 3, Values: "keep", AcceptLosses: ["data:a:b"], Author: "ana" } },
     ],
     [
       { Kind: "cancel", ID: "shop", To: 7 },

@@ -6,6 +6,7 @@ import {
   DeploySchema,
   type Loss,
   PathsSchema,
+  type RollbackChoices,
   RollbackSchema,
   type StackChange,
   type StackPlan,
@@ -32,7 +33,7 @@ import type { ApiContext } from "../context.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import type { RecentLookups } from "../images/recent-lookups.ts";
-import { toChanges, toDeployment } from "../map/deployment.ts";
+import { toChanges, toDeployment, toRollbackChoices } from "../map/deployment.ts";
 import { toPlan } from "../map/plan.ts";
 import { toPolicyFacts } from "../map/policy.ts";
 import { fromOpenPreview } from "../map/preview.ts";
@@ -138,6 +139,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     plan: Plan;
     changes: StackChange[];
     losses: Loss[];
+    rollback: RollbackChoices | undefined;
     warnings: string[];
     volumeWarnings: string[];
   }> {
@@ -156,6 +158,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     return {
       plan,
       losses,
+      rollback: isNew ? toRollbackChoices(deployment) : undefined,
       changes: isNew ? toChanges(deployment, before) : [],
       warnings: isNew ? deployment.warnings : [],
       // last, so that nodes are only queried about volumes that the caller may mount
@@ -181,6 +184,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       plan,
       changes,
       losses,
+      rollback,
       warnings: later,
       volumeWarnings,
       dockerData,
@@ -189,10 +193,11 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       ...toPlan(plan),
       Changes: changes,
       ...(losses.length > 0 && { Losses: losses }),
+      ...(rollback && { Rollback: rollback }),
       Ineffective: await ineffectiveIn(deploy),
       Policies: await policiesIn(deploy),
       ...(dockerData.length > 0 && { DockerData: dockerData }),
-      Warnings: [...warnings, ...plan.warnings, ...later, ...volumeWarnings],
+      Warnings: [...new Set([...warnings, ...plan.warnings, ...later, ...volumeWarnings])],
     };
   }
 
@@ -321,7 +326,13 @@ function baseOf(
 
 function rollbackOf(request: StackRequest): Deploy {
   const body = readRollback(request.body ?? {});
-  return { ...baseOf(request, body), rollbackTo: body.To ?? 0, skipJobs: body.SkipJobs ?? false };
+  return {
+    ...baseOf(request, body),
+    rollbackTo: body.To ?? 0,
+    skipJobs: body.SkipJobs ?? false,
+    acceptLosses: body.AcceptLosses ?? [],
+    rollbackValues: body.Values ?? undefined,
+  };
 }
 
 const printable = (text: string): string => text.replace(/\p{C}/gu, "");

@@ -1,4 +1,4 @@
-import type { Deployment, StackChange } from "@creel/shared/api/stacks";
+import type { Deployment, RollbackChoices, StackChange } from "@creel/shared/api/stacks";
 import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
@@ -66,6 +66,16 @@ function sitesAfterRollback(
   if (!undone || watch?.deployment !== id) return undefined;
   if (!watch.isOver) return "checking";
   return watch.error ? "failing" : "restored";
+}
+
+/** Undefined unless the deployment is a rollback. */
+export function toRollbackChoices({
+  rollbackTo,
+  changedValues,
+  avoidedLosses,
+}: Stored): RollbackChoices | undefined {
+  if (rollbackTo === 0) return undefined;
+  return { To: rollbackTo, ChangedValues: changedValues, Avoided: avoidedLosses.map(toLoss) };
 }
 
 /** What a deployment changes. */

@@ -65,10 +65,16 @@ export function limitRemoval(scope: Scope, request: RemoveStack): void {
   request.volumes = { ...volumes, limited: true, allowed };
 }
 
-function rollbackContent({ view }: Scope, request: Deploy): StackContent {
+function rollbackContent(scope: Scope, request: Deploy): StackContent {
+  const { view } = scope;
   const earlier = rollbackTarget(view, request.stack, request.rollbackTo);
   request.rollbackTo = earlier.number;
-  return contentOf(view, earlier.content);
+  const content = contentOf(view, earlier.content);
+  // It reads today's values of the stacks that the deployment took its values from.
+  if (request.rollbackValues !== "restore")
+    for (const { variables } of [...content.services, ...content.secrets, ...content.configs])
+      for (const { stack } of variables) checkStack(scope, stack);
+  return content;
 }
 
 function checkFile(scope: Scope, stack: string, kind: FileKind, { spec, value }: StackFile): void {

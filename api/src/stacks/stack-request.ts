@@ -36,11 +36,13 @@ export async function readStack(
   env.fillStack(body);
   const values = (body.Values ?? []).map((text) => stackValue(stack, fromBase64(text)));
   const warnings = aboutNetworks(body.Networks ?? [], networkWarnings);
-  const fileOf = (file: NonNullable<DeployBody["Secrets"]>[number]): StackFile => {
-    const { spec, data } = fromSecretOrConfigBody(file);
-    if (!file.Value) values.push(stackValue(stack, data));
-    return { spec, value: file.Value || values.at(-1)!.id };
-  };
+  const fileOf =
+    (kind: "secret" | "config") =>
+    (file: NonNullable<DeployBody["Secrets"]>[number]): StackFile => {
+      const { spec, data } = fromSecretOrConfigBody(file);
+      if (!file.Value) values.push(stackValue(stack, data));
+      return { spec, value: file.Value || values.at(-1)!.id, ...env.usedByFile(kind, spec.name) };
+    };
   const serviceOf = async (service: ServiceBody) => {
     try {
       const read = await readService(context, view, lookups, service, warnings);
@@ -51,7 +53,7 @@ export async function readStack(
         0,
         MAX_IGNORED.count,
       );
-      return { ...read, ignored, envValues: env.takenBy(service.Spec) };
+      return { ...read, ignored, ...env.usedByService(service.Spec) };
     } catch (error) {
       if (!(error instanceof CreelError)) throw error;
       const place = [service.Origin, `service ${service.Spec.Name}`].filter(Boolean).join(": ");
@@ -60,8 +62,8 @@ export async function readStack(
   };
   const content = {
     networks: (body.Networks ?? []).map(networkOf),
-    secrets: (body.Secrets ?? []).map(fileOf),
-    configs: (body.Configs ?? []).map(fileOf),
+    secrets: (body.Secrets ?? []).map(fileOf("secret")),
+    configs: (body.Configs ?? []).map(fileOf("config")),
     services: await Promise.all(body.Services.map(serviceOf)),
   };
   return { content, values, warnings };
@@ -91,7 +93,7 @@ async function readService(
   lookups: RecentLookups,
   body: ServiceBody,
   warnings: string[],
-): Promise<Omit<StackService, "envValues" | "ignored">> {
+): Promise<Omit<StackService, "envValues" | "variables" | "placeholders" | "ignored">> {
   const spec = fromServiceBody(body.Spec);
   if (body.MayEnd) spec.mayEnd = true;
   if (body.ExposedPorts?.length && isEnabled(EXPOSED_PORTS, view))

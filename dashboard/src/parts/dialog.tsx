@@ -9,6 +9,7 @@ import { Note } from "./basics.tsx";
 import { Differences, Plan } from "./plan.tsx";
 import { DrainProgress, OperationProgress } from "./progress.tsx";
 import { BackupChoice, RestoreSources } from "./restore.tsx";
+import { type RollbackAnswers, RollbackQuestions } from "./rollback.tsx";
 
 export const TITLES: Record<Action["Kind"], string> = {
   scale: "Scale",
@@ -57,11 +58,17 @@ export function ActionDialog({ action: first, name, close }: ActionProps & { clo
   const dialog = useRef<HTMLDialogElement>(null);
   const [replicas, setReplicas] = useState(String(first.Replicas ?? ""));
   const [Snapshot, setSnapshot] = useState<string>();
+  const [answers, setAnswers] = useState<RollbackAnswers>({});
   const [attempt, setAttempt] = useState(0);
   /** Set once the action has been sent, after which it cannot be withdrawn. */
   const [outcome, setOutcome] = useState<{ isBusy?: boolean; error?: string; applied?: AppliedChange }>();
   const { Kind, ID } = first;
-  const action = { ...first, Snapshot, ...(Kind === "scale" && { Replicas: Number(replicas || -1) }) };
+  const action = {
+    ...first,
+    ...answers,
+    Snapshot,
+    ...(Kind === "scale" && { Replicas: Number(replicas || -1) }),
+  };
   const planned = usePlan(action, attempt);
   const applied = outcome?.applied;
   const isReady =
@@ -113,6 +120,9 @@ export function ActionDialog({ action: first, name, close }: ActionProps & { clo
         )}
         {Kind === "restore" && !outcome?.isBusy && !applied && (
           <BackupChoice action={action} choose={setSnapshot} />
+        )}
+        {planned.Plan && !outcome?.isBusy && !applied && (
+          <RollbackQuestions plan={planned.Plan} answers={answers} answer={setAnswers} />
         )}
         <div class="plan" aria-live="polite" aria-busy={!planned.isCurrent}>
           {applied ? <Result action={action} applied={applied} /> : <Preview planned={planned} />}

@@ -48,6 +48,7 @@ import {
   rollback,
   rotateSecret,
 } from "./releases.ts";
+import { ROLLBACKS, rollBackBeside } from "./rollbacks.ts";
 import {
   createWithWrongPort,
   killServer,
@@ -125,6 +126,13 @@ export function eventsFor(app: Application, nodes: number, onServers = false): E
     { name: "gitlab-pushes", run: (world) => pushTwice(world, "gitlab"), weight: 0.25 },
     ...badReleases(app),
     { name: "rollback", run: rollback, overlap: "foreground" },
+    ...Object.entries(ROLLBACKS).map(([name, scenario]) => ({
+      name: `rollback:${name}`,
+      run: (world: World) => rollBackBeside(world, name, scenario),
+      // a failed deployment is a problem in the status
+      breaks: true,
+      weight: 0.2,
+    })),
     { name: "interrupted-release", run: interruptedRelease, overlap: "foreground" },
     { name: "release-during-job", run: releaseDuringJob, weight: 0.2, applies: app.startJob !== undefined },
     { name: "newer-database-image", run: newerDatabaseImage, weight: 0.25 },

@@ -13,6 +13,10 @@ const FIXED = {
   "the replicas of a new stack share their uploads": [notes, "replicated-uploads", 3],
   "a prune leaves the volume that an update has dropped": [notes, "prune-left-volume"],
   "a database keeps its image when its tag moves": [notes, "newer-database-image"],
+  "a rollback restores no rejected release, open site, old password or outdated volume": [
+    notes,
+    "rollback:cancelled,rollback:schedule,rollback:protection,rollback:password-and-volume",
+  ],
   "a deployer previews a database with a continuous backup": [notes, "ci-preview"],
   "the generated workflows serve each pushed commit": [notes, "github-pushes,gitlab-pushes"],
   "tasks that do not listen get no connections": [

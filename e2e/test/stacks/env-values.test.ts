@@ -66,7 +66,7 @@ describe("values that the cluster keeps", () => {
     await ok("up", "--verbose");
     assert.equal(await seen(), `${KEY}db://${SECOND}@db`);
     await ok("env", "rm", "PASSWORD");
-    await ok("stack", "rollback");
+    await ok("stack", "rollback", "--values=restore");
     assert.equal(await seen(), `${KEY}db://${FIRST}@db`);
 
     const audit = await until("the rollback's entry", async () => {

@@ -212,7 +212,7 @@ secrets: {key: {file: ./key}}
     await ci.creel.ok("up", "-f", file);
     assert.equal(await seen(), "2\nconf 2key 2");
     assert.match(await anna.creel.ok("stack", "history", "shop"), /\bci\b/);
-    await ci.creel.ok("stack", "rollback", "shop");
+    await ci.creel.ok("stack", "rollback", "--values=restore", "shop");
     assert.equal(await seen(), "1\nconf 1key 1");
     assert.equal(await ci.creel.ok("stack", "run", "-f", file, "web", "cat", "/version"), "1");
     await fails(ci.creel.fails("up", "-f", file, "-p", "blog"), /permission denied: the deployer ci may not/);

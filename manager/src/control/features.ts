@@ -1,7 +1,7 @@
 // The one place that refuses a request because of the nodes' releases.
 
 import { CreelError } from "@creel/shared";
-import { type Feature, featuresOfService, isEnabled, isTooOld } from "@creel/shared/features";
+import { type Feature, featuresOfService, isEnabled, isTooOld, KEPT_VALUES } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -42,6 +42,7 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
     case "updateService":
       return kind.value.rollback ? [] : added(kind.value.spec, view.service(kind.value.id));
     case "deploy":
+      if (kind.value.rollbackValues === "keep") return [KEPT_VALUES];
       return (kind.value.content?.services ?? []).flatMap(({ spec }) =>
         added(spec, view.serviceByName(spec.name)),
       );

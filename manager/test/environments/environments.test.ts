@@ -61,7 +61,10 @@ describe("environments on the leader", () => {
   it("isolate their volumes from rollbacks and single services", () => {
     up("t", { ...STAGING, sharing: { names: ["uploads"] } }, "uploads");
     up("t", STAGING, "own", {}, { acceptLosses: ["data:uploads:own"] });
-    assert.throws(() => cluster.request("deploy", Deploy.fromPartial({ stack: "t" })), TAKEN);
+    assert.throws(
+      () => cluster.request("deploy", Deploy.fromPartial({ stack: "t", acceptLosses: ["data:own:uploads"] })),
+      TAKEN,
+    );
     assert.throws(
       () => cluster.request("createService", { spec: { ...specOf("t", "uploads"), name: "t_run" } }),
       TAKEN,

@@ -24,6 +24,7 @@ type More = {
   probation?: number;
   rollbackTo?: number;
   acceptLosses?: string[];
+  rollbackValues?: "keep" | "restore";
 };
 
 /** A service of the stack `s`; `after` maps the keys of its dependencies to their conditions. */

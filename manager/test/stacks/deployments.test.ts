@@ -182,7 +182,7 @@ describe("deployments", () => {
     sim.up([service("web", "web:3", usesKey), service("api", "api:3"), service("more", "more:1")], {
       key: "third",
     });
-    assert.equal(sim.up(undefined).rollbackTo, 2);
+    assert.equal(sim.up(undefined, { rollbackValues: "restore" }).rollbackTo, 2);
     assert.deepEqual(
       [sim.images("web"), sim.keyOf("web"), sim.images("api"), sim.view.serviceByName("s_more")],
       ["web:1", "first", "api:2", undefined],

@@ -3,6 +3,7 @@
 import type { RestorePlan } from "./backups.ts";
 import type { OverviewChanges } from "./overview.ts";
 import type { PlanResponse } from "./plan.ts";
+import type { StackPlan } from "./stacks.ts";
 import type { Unconfirmed } from "./status.ts";
 
 /** The REST routes that the page may read, under /api. The shared address serves them too, so they must show no secret. */
@@ -94,13 +95,17 @@ export interface Action {
   Snapshot?: string;
   /** The number of the deployment to roll back to, or to cancel. */
   To?: number;
+  /** What a stack's rollback does with the values that have changed since. */
+  Values?: "keep" | "restore";
+  /** The names of the losses that a stack's rollback may cause. */
+  AcceptLosses?: string[];
   Replicas?: number;
   /** Of its plan. The action is rejected if the plan is outdated, as it is once the action has been applied. */
   Version?: number;
 }
 
 export interface PlannedChange {
-  Plan?: PlanResponse;
+  Plan?: PlanResponse & Pick<StackPlan, "Rollback" | "Losses">;
   Restore?: RestorePlan;
   /** A description of the effect. */
   Text?: string;

@@ -128,10 +128,17 @@ export type DeployBody = Static<typeof DeploySchema>;
 export const RollbackSchema = Type.Object({
   /** The number of the deployment to restore; absent: the one before the current one. */
   To: maybe(Type.Integer({ minimum: 1 })),
-  /** Leaves jobs as they are. */
+  /** Leaves the jobs without a schedule as they are. */
   SkipJobs: Flag,
+  /** The names of the losses that the rollback may cause. It avoids the others by keeping that part of the stack. */
+  AcceptLosses: maybe(Type.Array(Type.String({ maxLength: 4_096 }))),
+  /** Whether to keep today's secrets and variables, or to restore the old ones. Required if the plan has `ChangedValues`. */
+  Values: maybe(Type.Union([Type.Literal("keep"), Type.Literal("restore")])),
   ...common,
 });
+
+/** A request to roll back. */
+export type RollbackBody = Static<typeof RollbackSchema>;
 
 /** The body of POST /creel/stacks/{name}/cancel. */
 export const CancelSchema = Type.Object({
@@ -271,6 +278,16 @@ export interface DeployResponse {
   Warnings: string[];
 }
 
+/** What the user can decide about a rollback. */
+export interface RollbackChoices {
+  /** The number of the deployment that it restores. */
+  To: number;
+  /** The variables and secrets that later releases have changed. */
+  ChangedValues: string[];
+  /** The losses that it avoids unless they are accepted. `Advice` says what it keeps instead. */
+  Avoided: Loss[];
+}
+
 /** The predicted effect of a deployment. */
 export interface StackPlan extends PlanResponse {
   /** The warnings about data that exists in Docker and that the stack would lack. */
@@ -282,6 +299,8 @@ export interface StackPlan extends PlanResponse {
   Changes: StackChange[];
   /** Absent if there are none. The deployment is rejected unless all are accepted. */
   Losses?: Loss[];
+  /** Only for a rollback that changes something or has a choice. */
+  Rollback?: RollbackChoices;
 }
 
 /** The REST routes of stacks. */
@@ -291,9 +310,9 @@ export interface StackApi {
   /** Shows what a deployment would do (dry run). */
   "POST /creel/stacks/:name/plan": { body: DeployBody; response: StackPlan };
   /** Starts a rollback to an earlier deployment. */
-  "POST /creel/stacks/:name/rollback": { body: Static<typeof RollbackSchema>; response: DeployResponse };
+  "POST /creel/stacks/:name/rollback": { body: RollbackBody; response: DeployResponse };
   /** Shows what a rollback would do (dry run). */
-  "POST /creel/stacks/:name/rollback/plan": { body: Static<typeof RollbackSchema>; response: StackPlan };
+  "POST /creel/stacks/:name/rollback/plan": { body: RollbackBody; response: StackPlan };
   /** Cancels deployments, rolls back their changes, and returns them, oldest first. */
   "POST /creel/stacks/:name/cancel": {
     body: Static<typeof CancelSchema>;

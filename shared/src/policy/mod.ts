@@ -18,6 +18,7 @@ export {
   withAcceptedRisks,
 } from "./policy.ts";
 export { ONE_OFF_MS, type Role } from "./role.ts";
+export { type RouteGroup, routeGroupsOf, unusedRoutePrefix } from "./route-groups.ts";
 export { addressesOf, type LabelledRoute, type RouteOptions, routeLabels, secretsOfRoute } from "./routes.ts";
 export {
   clampToRule,

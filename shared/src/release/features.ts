@@ -70,6 +70,9 @@ export const ROLLBACK_TARGETS: Feature = { what: "skipping scaling in a rollback
 /** `StackPath.git_tree`, which an older leader would leave outdated. */
 export const GIT_TREES: Feature = { what: "recording the git tree of a mounted path", level: 7 };
 
+/** `Deploy.rollback_values`. An older leader would restore the old values. */
+export const KEPT_VALUES: Feature = { what: "keeping today's values in a rollback", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

@@ -1,4 +1,5 @@
 // The client never learns the values of `creel env`. It writes placeholders into a deployment, and the managers replace them.
+import type { ContainerSpec } from "../gen/creel/cluster/v1/objects.ts";
 
 /** The name of a variable. */
 export const ENV_NAME = /^[_a-zA-Z]\w{0,127}$/;
@@ -21,4 +22,33 @@ export function placeholdersIn(text: string): string[] {
 /** Replaces each placeholder by the text for its variable. */
 export function replacePlaceholders(text: string, textFor: (name: string) => string): string {
   return text.replace(PLACEHOLDER, (_, name: string) => textFor(name));
+}
+
+/** Substitutes values. In a template, which nodes expand, their braces are escaped. */
+export function fillPlaceholders(
+  text: string,
+  valueFor: (name: string) => string,
+  isTemplate: boolean,
+): string {
+  if (!isTemplate) return replacePlaceholders(text, valueFor);
+  return text.includes("{{")
+    ? replacePlaceholders(text, (name) => valueFor(name).replaceAll("{", '{{"{"}}'))
+    : replacePlaceholders(text, valueFor).replaceAll("{{", '{{"{{"}}');
+}
+
+/** The fields of a container that may have placeholders. The arrays are the container's own. Only `env` has templates. */
+export function placeholderFields({
+  env,
+  command,
+  args,
+  healthcheck,
+  runOptions,
+}: ContainerSpec): Map<string, string[]> {
+  const hooks = (["postStart", "preStop"] as const).flatMap((kind) =>
+    (runOptions?.[kind] ?? []).flatMap((hook, index): [string, string[]][] => [
+      [`${kind}.${index}.command`, hook.command],
+      [`${kind}.${index}.env`, hook.env],
+    ]),
+  );
+  return new Map([...Object.entries({ env, command, args, healthcheck: healthcheck?.test ?? [] }), ...hooks]);
 }

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 /** A shrunk history. Its file is named after the check that it fails, or has failed: `CHECK.txt` or `CHECK.2.txt`. */
@@ -10,11 +10,13 @@ export interface Example {
 
 function examplesIn(folder: string): Example[] {
   const path = join(import.meta.dirname, folder);
-  return readdirSync(path).map((file) => ({
-    check: file.split(".")[0] ?? "",
-    file,
-    text: readFileSync(join(path, file), "utf8"),
-  }));
+  return globSync("*.txt", { cwd: path })
+    .sort()
+    .map((file) => ({
+      check: file.split(".")[0] ?? "",
+      file,
+      text: readFileSync(join(path, file), "utf8"),
+    }));
 }
 
 /** The checks that are expected to fail. Random histories may fail these, and no others. */

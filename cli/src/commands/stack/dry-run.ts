@@ -1,6 +1,7 @@
 // `--dry-run` of the commands that remove a stack or roll it back.
 import type { RemovalPlan } from "@creel/shared/api/procedures";
 import type { StackPlan } from "@creel/shared/api/stacks";
+import { lossLines, refuseLosses } from "@creel/shared/losses";
 import type { Context } from "../../context.ts";
 import { type JsonOptions, printReport } from "../../output/report.ts";
 import { showPlan } from "../plan/planned.ts";
@@ -49,10 +50,15 @@ export function showRemoval(context: Context, Remove: RemovalEntry[], o: JsonOpt
 /** Prints what a rollback would change. */
 export function showRollback(context: Context, plan: StackPlan, o: JsonOptions): void {
   const changes = plan.Changes.map((change) => `  ${plannedLine(change)}`);
-  showPlan(
-    context,
-    plan,
-    o,
-    changes.length > 0 ? { before: ["Changes:", ...changes, ""], changes: true } : {},
-  );
+  const { To, ChangedValues = [] } = plan.Rollback ?? {};
+  const before = [
+    ...(To ? [`Target: deployment ${To}`, ""] : []),
+    ...(ChangedValues.length > 0
+      ? [`Changed since, so it needs --values: ${ChangedValues.join(", ")}`, ""]
+      : []),
+    ...(plan.Losses ? ["Losses:", ...lossLines(plan.Losses), ""] : []),
+    ...(changes.length > 0 ? ["Changes:", ...changes, ""] : []),
+  ];
+  showPlan(context, plan, o, { before, changes: changes.length > 0 });
+  refuseLosses(plan.Losses ?? []);
 }

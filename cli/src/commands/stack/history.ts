@@ -1,4 +1,4 @@
-// Commands on a stack's deployments: `history`, `cancel`, `rollback` and `why stack`.
+// Commands on a stack's deployments: `history`, `cancel` and `why stack`.
 
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
 import type { Subject } from "@creel/shared/api/status";
@@ -7,22 +7,17 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
 import { problemLines, riskLines } from "../status/status.ts";
 import { author } from "./author.ts";
-import { changeLine, plannedLine } from "./changes.ts";
-import { showRollback } from "./dry-run.ts";
+import { plannedLine } from "./changes.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
-import { causeLines, failedLogs, followCancellation, followDeployment } from "./follow.ts";
+import { causeLines, failedLogs, followCancellation } from "./follow.ts";
 import { stackFilter } from "./objects.ts";
-import { probationOption } from "./probation-option.ts";
-import { type Outcome, type ReportOptions, reportOptions } from "./report/outcome.ts";
-import { withReport } from "./report/report.ts";
 
-const STACK_HELP = "stack name (default: the project in the current directory)";
+export const STACK_HELP = "stack name (default: the project in the current directory)";
 /** Further changes of a deployment are only counted. */
 const MAX_LISTED_CHANGES = 3;
 const MAX_SUBJECT = 50;
@@ -85,7 +80,7 @@ function summaryOf({ Stack, Changes, RollbackTo }: Deployment, isShort: boolean)
 }
 
 /** Reads the arguments `[stack] [number]`. */
-async function stackAndNumber(
+export async function stackAndNumber(
   context: Context,
   first: string | undefined,
   second: string | undefined,
@@ -124,65 +119,6 @@ export function cancel(command: Command, bind: Bind): void {
       ),
     );
   examples(command, "creel stack cancel", "creel stack cancel --kill-jobs shop 7");
-}
-
-type RollbackOptions = FileOptions & ReportOptions & { skipJobs?: boolean; probation?: number };
-
-/** `creel stack rollback` */
-export function rollback(command: Command, bind: Bind): void {
-  reportOptions(waitOptions(projectOptions(command), "fail after this long without progress (default: 5m)"))
-    .argument("[stack]", STACK_HELP)
-    .argument("[number]", "deployment to roll back to (default: the previous successful one)")
-    .addOption(probationOption())
-    .option("--skip-jobs", "do not rerun jobs, such as an old migration that would fail on newer data")
-    .action(
-      bind(
-        (
-          given: Context,
-          first: string | undefined,
-          second: string | undefined,
-          options: RollbackOptions & DryRunOptions,
-        ) => {
-          const target = (context: Context) => stackAndNumber(context, first, second, options);
-          return options.dryRun
-            ? target(given).then((found) => planRollback(given, found, options))
-            : withReport(given, options, async (context, o) => rollBack(context, await target(context), o));
-        },
-      ),
-    );
-  dryRunOption(command);
-  examples(command, "creel stack rollback", "creel stack rollback shop 3");
-}
-
-async function planRollback(
-  context: Context,
-  { name, number }: { name: string; number: number | undefined },
-  o: RollbackOptions,
-): Promise<void> {
-  const request = { params: { name }, body: { To: number, SkipJobs: o.skipJobs } };
-  showRollback(context, await context.client.call("POST /creel/stacks/:name/rollback/plan", request), o);
-}
-
-async function rollBack(
-  context: Context,
-  { name, number }: { name: string; number: number | undefined },
-  o: RollbackOptions & { outcome: Outcome },
-): Promise<void> {
-  o.outcome.stack = name;
-  const { Deployment, New, Warnings } = await context.client.call("POST /creel/stacks/:name/rollback", {
-    params: { name },
-    body: { To: number, SkipJobs: o.skipJobs, Timeout: o.timeout, Probation: o.probation, Author: author() },
-  });
-  o.outcome.deployment = Deployment;
-  o.outcome.isUnchanged = !New && Deployment.State === "completed";
-  for (const warning of Warnings) context.warn(warning);
-  context.print(
-    New
-      ? `Rolling back stack ${name} to deployment ${Deployment.RollbackTo}`
-      : `Nothing to change in stack ${name}`,
-  );
-  for (const change of New ? Deployment.Changes : []) context.print(changeLine(change));
-  if (!o.outcome.isUnchanged) await followDeployment(context, Deployment, o);
 }
 
 /** `creel why stack` */

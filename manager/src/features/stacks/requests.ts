@@ -5,7 +5,6 @@ import {
   type Deploy,
   Deployment,
   type StackContent,
-  type StackFile,
   type StackService,
   type StackValue,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -20,6 +19,7 @@ import {
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
+import { hasSchedule } from "@creel/shared/schedule";
 import { factsIn } from "@creel/shared/service-facts";
 import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../../control/proposal.ts";
@@ -30,22 +30,28 @@ import { checkTarget } from "../environments/target.ts";
 import { checkNotBeingRemoved } from "../removals/requests.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { checkObjectOwners } from "../users/checks.ts";
+import { completeRecord } from "./applied-content.ts";
 import { cancel } from "./cancel.ts";
-import { diffDeployment, filesOf, valuesOf } from "./changes.ts";
+import { diffDeployment, valuesOf } from "./changes.ts";
 import { preemptsQueue, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
 import { checkRequestedLosses } from "./losses/check.ts";
 import { isChangedManually } from "./manual-changes.ts";
 import { checkNotMigrating, checkNotOutdated } from "./migrations.ts";
 import { checkNetworks } from "./networks.ts";
+import { avoidedLossWarnings, avoidLosses } from "./rollback/manual.ts";
+import { chooseValues } from "./rollback/values.ts";
 import { leaveOutJobs } from "./running-jobs.ts";
 
 const MAX_SERVICES = 500;
 /** Deployments of one stack that have not ended. */
 const MAX_OPEN = 5;
-const CONDITIONS = ["started", "healthy", "completed"];
 
-type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove" | "rollbackTo">;
+/** What a request asks for. `values` are the data of its secrets and configs that may not be stored yet. */
+type Scope = { content: StackContent; values: StackValue[] } & Pick<
+  Deployment,
+  "untouched" | "remove" | "rollbackTo" | "partial" | "acceptLosses" | "changedValues" | "avoidedLosses"
+>;
 
 /** Validates and queues a deployment. Returns the last deployment instead if it is equivalent. */
 export function deploy(request: Deploy, { view, checks }: RequestContext): Proposal {
@@ -56,17 +62,30 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   checkNotOutdated(view, request);
   if (!request.resetEnvironment) checkTarget(view, stack, request.target);
   const history = deploymentsOf(view, stack);
-  const sent = new Map(request.values.map((value) => [validateValue(value).id, value]));
-  const { content: wanted, ...scope } = request.content
+  const {
+    content: wanted,
+    values: given,
+    ...asked
+  } = request.content
     ? scopeOfFiles(request, request.content, history, view)
     : scopeOfRollback(request, history, view);
-  const content = checks.reduce(
-    (fitted, each) => each.fitDeployment?.(fitted, request, view) ?? fitted,
+  const sent = new Map(given.map((value) => [validateValue(value).id, value]));
+  const fitted = checks.reduce(
+    (content, each) => each.fitDeployment?.(content, request, view) ?? content,
     wanted,
   );
+  const safe = {
+    ...asked,
+    content: fitted,
+    ...(!request.content && avoidLosses(view, { stack, ...asked }, fitted)),
+  };
+  const untouched = [...safe.untouched, ...unchangedLocked(request, safe.content, history, view)];
+  const { content, ...scope } = {
+    ...safe,
+    ...completeRecord(view, { ...safe, stack, untouched }, safe.content),
+  };
   checkObjectOwners(stack, content, view);
   checkDeploymentIsolation(view, request, content);
-  scope.untouched = [...new Set([...scope.untouched, ...unchangedLocked(request, content, history, view)])];
   const readValue = (id: string) => {
     const value = id.startsWith(`${stack}/`) ? (sent.get(id) ?? view.of(STACK_VALUES).get(id)) : undefined;
     if (!value) throw invalid(`the managers do not have the value ${id}: send it before the deployment`);
@@ -76,8 +95,12 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   used.forEach(readValue);
   const deployed = content.services.filter((each) => !scope.untouched.includes(nameOf(each)));
   checkPorts(view, deployed, scope.remove);
-  checkStackCallees(deployed, view);
-  const losses = checkRequestedLosses(view, request, scope, content);
+  // A protection that a rollback keeps stays even if its service is missing.
+  checkStackCallees(
+    fitted.services.filter((each) => !scope.untouched.includes(nameOf(each))),
+    view,
+  );
+  const losses = checkRequestedLosses(view, { ...request, acceptLosses: scope.acceptLosses }, scope, content);
 
   const last = history.at(-1);
   const number = (last?.number ?? 0) + 1;
@@ -102,10 +125,14 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   const isFirst = preemptsQueue(deployment);
   if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
   const { changes, steps, warnings } = diffDeployment({ view, deployment, content }, readValue);
+  append(warnings, avoidedLossWarnings(deployment));
+  append(deployment.warnings, avoidedLossWarnings(deployment));
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   // An equivalent deployment from another repository is recorded too, with the loss that it accepts.
+  // So is a planned rollback, with the choices that it offers.
   const isSame =
     last !== undefined &&
+    !(request.onlyListsLosses && scope.changedValues.length + scope.avoidedLosses.length > 0) &&
     !losses.losses.some(({ kind }) => kind === "project") &&
     areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
@@ -152,17 +179,21 @@ export function forgetStack(stack: string, { view }: RequestContext): Proposal {
   return { actions: writeIfAny(writes), id: stack, warnings: [] };
 }
 
-/** Compares contents, ignoring compose line numbers, ignored keys, fallbacks and build inputs that changed no image. */
+/** Compares contents, ignoring compose line numbers, ignored keys, fallbacks, placeholders and build inputs that changed no image. */
 function areEquivalent(a: StackContent, b: StackContent): boolean {
   const meaning = (content: StackContent) =>
     contentValue("", {
       ...content,
+      secrets: content.secrets.map((each) => ({ ...each, template: "", variables: [] })),
+      configs: content.configs.map((each) => ({ ...each, template: "", variables: [] })),
       services: content.services.map((each) => ({
         ...each,
         origin: "",
         buildInputs: "",
         ignored: [],
         fallbacks: [],
+        placeholders: [],
+        variables: [],
         undeclaredPorts: [],
         ownImage: undefined,
         hasRun: undefined,
@@ -181,9 +212,9 @@ function validateValue(value: StackValue): StackValue {
 
 const nameOf = ({ spec }: { spec?: { name: string } | undefined }) => spec?.name ?? "";
 
-/** A partial deployment also records the other services as last deployed, so that a rollback to it restores the whole stack. */
+/** The objects in the request, and the services that it removes. */
 function scopeOfFiles(
-  { stack, partial, prune, remove, immediate }: Deploy,
+  { stack, partial, prune, remove, immediate, values, acceptLosses }: Deploy,
   given: StackContent,
   history: Deployment[],
   view: StoreView,
@@ -203,57 +234,46 @@ function scopeOfFiles(
   }
   const names = given.services.map(nameOf);
   const ahead = immediate ? [] : history.filter((each) => !hasEnded(each) && !each.cancellation);
-  const last = partial ? (ahead.at(-1) ?? history.findLast(({ state }) => state === "completed")) : undefined;
   // the deployments ahead may yet create services
   const expected = [...view.services(), ...ahead.flatMap((each) => contentOf(view, each.content).services)];
-  const before = contentOf(view, last?.content ?? "");
   const isHookOfGiven = ({ spec }: Service | StackService) =>
     names.includes(factsIn(spec.labels).preStartOf ?? "");
   const isGiven = (each: Service | StackService) => names.includes(nameOf(each));
   const isDropped = (each: Service | StackService) => remove.includes(nameOf(each)) || isHookOfGiven(each);
-  const others = before.services.filter(
-    (each) => !isGiven(each) && !isDropped(each) && view.serviceByName(nameOf(each)),
-  );
   const isObsolete = (service: Service | StackService) => {
     const isOfStack = stackOf(service) === stack && factsIn(service.spec.labels).runOf === undefined;
     return isOfStack && !isGiven(service) && ((prune && !partial) || isDropped(service));
   };
-  const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
-  const otherFiles = (kind: "secrets" | "configs") =>
-    before[kind].filter((file) => !given[kind].some((each) => nameOf(each) === nameOf(file)));
-  const [secrets, configs] = [otherFiles("secrets"), otherFiles("configs")];
-  const byName = (a: string, b: string) => (a < b ? -1 : 1);
-  const sorted = (files: StackFile[]) => files.sort((a, b) => byName(nameOf(a), nameOf(b)));
-  return {
-    content: {
-      ...given,
-      networks: [...given.networks, ...networks].sort((a, b) => byName(a.name, b.name)),
-      secrets: sorted([...given.secrets, ...secrets]),
-      configs: sorted([...given.configs, ...configs]),
-      services: sortByDependencies([...given.services, ...others]),
-    },
-    untouched: [
-      ...others.map(nameOf),
-      ...filesOf({ ...before, secrets, configs }).map(({ kind, name }) => `${kind.name} ${name}`),
-    ],
+  const scope = {
     remove: [...new Set(expected.filter(isObsolete).map(nameOf))],
+    partial: partial || undefined,
+  };
+  return {
+    ...scope,
+    ...completeRecord(view, { ...scope, stack, untouched: [] }, given),
+    values,
+    acceptLosses,
     rollbackTo: 0,
+    changedValues: [],
+    avoidedLosses: [],
   };
 }
 
 /** The objects of an earlier deployment, without the services that later ones have added. */
-function scopeOfRollback(
-  { stack, rollbackTo, skipJobs }: Deploy,
-  history: Deployment[],
-  view: StoreView,
-): Scope {
+function scopeOfRollback(request: Deploy, history: Deployment[], view: StoreView): Scope {
+  const { stack, rollbackTo, skipJobs } = request;
   const earlier = rollbackTarget(view, stack, rollbackTo);
-  const content = contentOf(view, earlier.content);
+  const { content, ...chosen } = chooseValues(
+    view,
+    request,
+    earlier.number,
+    contentOf(view, earlier.content),
+  );
   const names = content.services.map(nameOf);
   const added = history
     .filter(({ number }) => number > earlier.number)
     .flatMap((each) => contentOf(view, each.content).services.map(nameOf));
-  const jobs = content.services.filter(isJob);
+  const jobs = content.services.filter((each) => isJob(each) && !hasSchedule(each.spec));
   return {
     content: { ...content, services: content.services.map((each) => withCurrentCredentials(each, view)) },
     untouched: skipJobs ? jobs.map(nameOf) : [],
@@ -261,6 +281,9 @@ function scopeOfRollback(
       (name) => !names.includes(name) && stackOf(view.serviceByName(name)) === stack,
     ),
     rollbackTo: earlier.number,
+    ...chosen,
+    acceptLosses: [...request.acceptLosses, ...chosen.acceptLosses],
+    avoidedLosses: [],
   };
 }
 
@@ -273,26 +296,6 @@ function withCurrentCredentials(service: StackService, view: StoreView): StackSe
     ...service,
     spec: { ...spec, task: { ...spec.task, container: { ...spec.task.container, registryAuth } } },
   };
-}
-
-/** Sorts the services topologically, breaking ties by name. Throws on a cycle. */
-export function sortByDependencies(services: StackService[]): StackService[] {
-  const byName = new Map(services.map((each) => [nameOf(each), each]));
-  if (byName.size < services.length) throw invalid("two services of the stack have the same name");
-  const ordered = new Set<StackService>();
-  const visit = (name: string, chain: string[]) => {
-    const service = byName.get(name);
-    if (!service || ordered.has(service)) return;
-    if (chain.includes(name)) throw invalid(`services depend on each other: ${[...chain, name].join(" → ")}`);
-    for (const { service: other, condition } of service.dependsOn) {
-      if (!CONDITIONS.includes(condition))
-        throw invalid(`unknown condition "${condition}": use ${CONDITIONS.join(", ")}`);
-      visit(other, [...chain, name]);
-    }
-    ordered.add(service);
-  };
-  for (const name of [...byName.keys()].sort()) visit(name, []);
-  return [...ordered];
 }
 
 /** Refuses a port that two services would publish after the deployment. */

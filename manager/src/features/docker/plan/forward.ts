@@ -2,7 +2,7 @@
 
 import { maxOf } from "@creel/shared";
 import { MigratedContainer, type SwarmService } from "@creel/shared/gen/cluster/v1/docker.ts";
-import { sortByDependencies } from "../../stacks/requests.ts";
+import { sortByDependencies } from "../../stacks/applied-content.ts";
 import { writerTexts } from "../guard.ts";
 import { checkData, matchData, slotOf } from "./data.ts";
 import { originOf } from "./discovery.ts";

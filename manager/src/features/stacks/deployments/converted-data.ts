@@ -6,6 +6,7 @@ import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { dataMounts, dataOfOtherImage } from "@creel/shared/mount-kinds";
 import { isTemplate, policyOf } from "@creel/shared/policy";
+import { hasSchedule } from "@creel/shared/schedule";
 import { imageOf } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import {
@@ -38,7 +39,9 @@ export function updatedServices({ view, deployment }: Round): UpdatedService[] {
   return deployment.steps.flatMap((step) => {
     const before = services.find(({ spec }) => spec?.name === step.service)?.spec;
     const service = view.serviceByName(step.service);
-    return before && service && step.attempts > 0 && !isJob(service) ? { step, service, before } : [];
+    if (!before || !service || step.attempts === 0) return [];
+    // Restoring a job without a schedule would run it again.
+    return !isJob(service) || hasSchedule(before) ? { step, service, before } : [];
   });
 }
 

@@ -5,6 +5,7 @@ import { isJob } from "../../../state/store/mod.ts";
 import { mayFixWithout } from "../rollout/sites.ts";
 import { setState } from "../rollout/state.ts";
 import { dependenciesOn, isUpdated, type Round, serviceIn } from "../round.ts";
+import { closedLines } from "./added-protections.ts";
 import { type Decision, decide, type Failure, type StackConditions } from "./decision.ts";
 import { killedTasksNote } from "./killed-tasks.ts";
 import { propagateValues } from "./prepare.ts";
@@ -43,6 +44,7 @@ export function applyDecision(round: Round, { action, reason, isolated }: Decisi
 
   if (reason !== "completed" && reason !== "partly-failed")
     for (const step of deployment.steps) abortRollout(round, step);
+  const closed = reason === "completed" ? [] : closedLines(round, action === "roll-back");
   if (action === "roll-back") undo(round);
   else propagateValues(round);
   append(warnings, [...keptWarnings(round), ...killedTasksNote(round)]);
@@ -53,7 +55,10 @@ export function applyDecision(round: Round, { action, reason, isolated }: Decisi
     warnings.push(
       `the deployment failed, but these services keep their new version: ${kept.map(({ service }) => service).join(", ")}`,
     );
-  finishDeployment(round, reason === "completed" ? undefined : (error ?? serviceErrors(round)));
+  finishDeployment(
+    round,
+    reason === "completed" ? undefined : [error ?? serviceErrors(round), ...closed].join("\n"),
+  );
 }
 
 function rollBackAlone(round: Round, step: DeploymentStep, reason: "optional" | "site-fixed"): void {

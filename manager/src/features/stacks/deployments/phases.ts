@@ -7,9 +7,11 @@ import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shar
 import { refuseLosses, toLoss } from "@creel/shared/losses";
 import { PROGRESS_TIMEOUT_MS } from "../../../diagnostics/causes/deadline.ts";
 import type { Step, StepProgress } from "../../../workflows/workflow.ts";
+import { completeRecord } from "../applied-content.ts";
 import { diffDeployment } from "../changes.ts";
 import { lossesAtStart } from "../losses/check.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { avoidedLossWarnings, avoidLosses } from "../rollback/manual.ts";
 import { watchSites } from "../rollout/sites.ts";
 import { isDue, type Round, rejectionOf } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
@@ -79,12 +81,23 @@ function limitWait(round: Round, text: string): void {
 }
 
 /**
- * Computes the changes at the head of the queue, and saves the current specs for a rollback. Returns false if it cannot start.
+ * Computes the changes at the head of the queue, completes the record, and saves the current specs for a rollback.
+ * Returns false if it cannot start.
  */
 function begin(round: Round): boolean {
   const { view, deployment, now } = round;
   if (preemptsQueue(deployment)) append(round.warnings, leaveOutJobs(view, deployment, round.content));
-  const { changes, steps } = diffDeployment(round, (id) => readValue(round, id));
+  // The record is stored only once the deployment starts.
+  const safe =
+    deployment.rollbackTo > 0 ? avoidLosses(view, deployment, round.content) : { content: round.content };
+  const { content, ...scope } = {
+    ...safe,
+    ...completeRecord(view, { ...deployment, ...safe }, safe.content),
+  };
+  const starting = { ...deployment, ...scope };
+  const { changes, steps } = diffDeployment({ view, deployment: starting, content }, (id) =>
+    readValue(round, id),
+  );
   const manual = changes.find(
     ({ kind, name }) => kind === "service" && isChangedManually(view, deployment, name),
   );
@@ -97,7 +110,7 @@ function begin(round: Round): boolean {
     limitWait(round, deployment.wait.text);
     return false;
   }
-  deployment.losses = lossesAtStart(view, deployment, round.content);
+  deployment.losses = lossesAtStart(view, starting, content);
   const refusal = round.isDryRun ? undefined : rejectionOf(() => refuseLosses(deployment.losses.map(toLoss)));
   if (refusal !== undefined) {
     finishDeployment(round, `the stack has changed since this deployment was queued: ${refusal}`);
@@ -109,7 +122,18 @@ function begin(round: Round): boolean {
     StackService.fromPartial({ spec: view.serviceByName(name)!.spec }),
   );
   const before = contentValue(deployment.stack, StackContent.fromPartial({ services }));
-  round.actions.push(write([STACK_VALUES.put(before)]));
-  Object.assign(deployment, { changes, steps, before: before.id, state: "preparing", startedAt: now });
+  const record = contentValue(deployment.stack, content);
+  const values = record.id === deployment.content ? [before] : [before, record];
+  round.actions.push(write(values.map((value) => STACK_VALUES.put(value))));
+  round.content = content;
+  append(round.warnings, avoidedLossWarnings(starting));
+  Object.assign(deployment, scope, {
+    content: record.id,
+    changes,
+    steps,
+    before: before.id,
+    state: "preparing",
+    startedAt: now,
+  });
   return true;
 }

@@ -30,6 +30,7 @@ import {
 } from "../round.ts";
 import { type Target, targetOf } from "../target.ts";
 import { failsAsBefore, wasUnproven } from "../unrelated-failures.ts";
+import { protectPreviousSpec } from "./added-protections.ts";
 import { awaitDataWriters } from "./data-writers.ts";
 import { freeCapacity } from "./free-capacity.ts";
 import { applyDecision, decisionFor } from "./outcome.ts";
@@ -196,6 +197,7 @@ function apply(round: Round, step: DeploymentStep): void {
       // Create the rollout first, so that every new task is covered by it.
       beginForUpdate(round, current, spec);
       requestUpdate(round, current, spec);
+      protectPreviousSpec(round);
     }
   });
   const verb = current ? "update" : "create";

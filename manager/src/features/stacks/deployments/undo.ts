@@ -6,14 +6,17 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { specDifferences } from "@creel/shared/spec-differences";
 import { updateService } from "../../../control/services.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { newCause, stopTasks } from "../../../orchestration/loops/actions.ts";
 import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { isJob } from "../../../state/store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { setState } from "../rollout/state.ts";
 import { type Round, rejectionOf } from "../round.ts";
+import { addedProtections } from "./added-protections.ts";
 import {
   convertedData,
   type InheritedData,
@@ -27,6 +30,8 @@ import { restoreValues, usesNewValue } from "./prepare.ts";
 /** Rolls back the services, secrets and configs that a failed deployment updated. */
 export function undo(round: Round): void {
   for (const step of undoSteps(round, round.deployment.steps)) setState(step, { state: "undone" }, round.now);
+  const { specs } = addedProtections(round);
+  for (const each of round.deployment.displaced) each.spec = specs.get(each.spec?.name ?? "") ?? each.spec;
   restoreValues(round);
   round.deployment.undone = true;
 }
@@ -35,13 +40,19 @@ export function undo(round: Round): void {
 export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep[] {
   const { view, actions } = round;
   const data = inheritedData(round);
+  const { specs, authServices } = addedProtections(round);
   return updatedServices(round).flatMap((updated) => {
     const { step, service, before } = updated;
     if (!steps.includes(step)) return [];
     const isRollingBack = service.updateStatus?.state.startsWith("rollback");
+    const guarded = specs.get(step.service);
+    // An earlier version of an authentication service may let every request pass.
+    const isNeeded = authServices.includes(step.service) && step.state !== "failed";
     const reason = isRollingBack
-      ? undefined
-      : (reasonToSkipRollback(round, updated, data) ?? rollBackService(round, service, before));
+      ? restoreProtections(round, service, guarded)
+      : ((isNeeded ? "not rolled back, because a new protection needs it" : undefined) ??
+        reasonToSkipRollback(round, updated, data) ??
+        rollBackService(round, service, guarded ?? before));
     step.note = reason ?? "";
     if (reason !== undefined) return [];
     const { keepsOld, traffic } = updatePlanOf(view, service);
@@ -54,6 +65,16 @@ export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep
     if (!isRollingBack) append(actions, stopTasks(waiting, newCause(CauseKind.CAUSE_ROLLBACK)));
     return step;
   });
+}
+
+/** The updater rolls back by itself to end an outage. Returns an error message on failure. */
+function restoreProtections(
+  round: Round,
+  service: Service,
+  guarded: ServiceSpec | undefined,
+): string | undefined {
+  if (!guarded || specDifferences(guarded, service.spec).length === 0) return undefined;
+  return rollBackService(round, service, guarded);
 }
 
 function reasonToSkipRollback(
@@ -99,7 +120,7 @@ function rollBackService(round: Round, { id, meta }: Service, spec: ServiceSpec)
   const error = rejectionOf(() => {
     const { actions } = updateService({ id, version: meta!.version, spec, rollback: false }, round.requests);
     for (const action of actions) {
-      if (action.kind?.$case !== "putService") round.actions.push(action);
+      if (action.kind?.$case !== "putService" || isJob({ spec })) round.actions.push(action);
       else {
         const service = { ...action.kind.value.service, previousSpec: undefined };
         round.actions.push({ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus } } });

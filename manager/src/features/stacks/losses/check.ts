@@ -85,6 +85,16 @@ export function judgeLosses(running: ComparedStack, wanted: ComparedStack, names
   });
 }
 
+/**
+ * The labels in an earlier record accept nothing, so these losses name no service to add one to. Values are not refused here:
+ * a rollback has its own question about them.
+ */
+function rollbackLosses(running: ComparedStack, wanted: ComparedStack, names: string[]): Loss[] {
+  return withAccepted(findLosses(running, wanted), names)
+    .filter(({ kind, accepted }) => accepted || kind !== "value")
+    .map((loss) => ({ ...loss, service: "" }));
+}
+
 /** Checks a new deployment. Returns the fields that record the result, or throws. */
 export function checkRequestedLosses(
   view: StoreView,
@@ -92,8 +102,12 @@ export function checkRequestedLosses(
   scope: Pick<Deployment, "untouched" | "remove">,
   content: StackContent,
 ): Pick<Deployment, "losses" | "acceptLosses"> {
-  if (!request.content) return { losses: [], acceptLosses: [] };
   const running = runningStack(view, request.stack);
+  if (!request.content) {
+    const losses = rollbackLosses(running, wantedStack(running, scope, content), request.acceptLosses);
+    if (!request.onlyListsLosses) refuseLosses(losses.map(toLoss));
+    return { losses, acceptLosses: request.acceptLosses };
+  }
   const wanted = { ...wantedStack(running, scope, content), repositories: repositoriesOf(request.record) };
   const acceptLosses = [...request.acceptLosses, ...lossesOfReset(view, request, running, wanted)];
   // A loss that a deployment ahead has accepted is checked again when this one starts.
@@ -109,11 +123,12 @@ export function checkRequestedLosses(
 
 /** The losses of a deployment that is about to start. The stack may have changed since the request. */
 export function lossesAtStart(view: StoreView, deployment: Deployment, content: StackContent): Loss[] {
-  if (deployment.rollbackTo > 0) return deployment.losses;
   const running = runningStack(view, deployment.stack);
+  const wanted = wantedStack(running, deployment, content);
+  if (deployment.rollbackTo > 0) return rollbackLosses(running, wanted, deployment.acceptLosses);
   return [
     ...deployment.losses.filter(({ kind }) => kind === "project"),
-    ...judgeLosses(running, wantedStack(running, deployment, content), deployment.acceptLosses),
+    ...judgeLosses(running, wanted, deployment.acceptLosses),
   ];
 }
 

@@ -28,6 +28,8 @@ const reaches = (mount: Mount, data: Mount): boolean =>
 /** A mount with data, and the one that takes its place or has it at another path, if any. */
 export interface LostMount {
   service: string;
+  /** The service that has the data today. It differs after a renaming. */
+  owner: string;
   before: Mount;
   after: Mount | undefined;
 }

@@ -1,7 +1,7 @@
 import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { projectLosses } from "@creel/shared/losses";
 import { dataLoss, lostMounts } from "./data.ts";
-import { portLosses, routeLosses } from "./open.ts";
+import { openedPorts, openedRoutes } from "./open.ts";
 import type { ComparedStack } from "./stack.ts";
 import { valueLosses } from "./values.ts";
 
@@ -14,8 +14,7 @@ export function findLosses(running: ComparedStack, wanted: ComparedStack): Loss[
     ...projectLosses(running.repositories, wanted.repositories[0]),
     ...lostMounts(running, wanted).map((lost) => dataLoss(wanted, lost)),
     ...valueLosses(running, wanted, () => true),
-    ...routeLosses(running, wanted),
-    ...portLosses(running, wanted),
+    ...[...openedRoutes(running, wanted), ...openedPorts(running, wanted)].map(({ loss }) => loss),
   ];
   // Services that share a volume make one change.
   return [...Map.groupBy(all, ({ name }) => name).values()].flatMap((same) => same.slice(0, 1));

@@ -15,6 +15,8 @@ type Routes = ReadonlyMap<string, Route>;
 interface Protection {
   name: string;
   noun: string;
+  /** The labels of a route that configure it. */
+  keys: string[];
   isOn(route: LabelledRoute): boolean;
 }
 
@@ -24,15 +26,30 @@ const PROTECTIONS: Protection[] = [
   {
     name: "auth",
     noun: "authentication",
+    keys: ["basic-auth", "forward-auth", "forward-auth-headers"],
     isOn: ({ basicAuth, rules }) => basicAuth !== "" || rules?.forwardAuth !== undefined,
   },
-  { name: "allow", noun: "allow list", isOn: ({ allow }) => allow.length > 0 && !allow.some(isEveryone) },
+  {
+    name: "allow",
+    noun: "allow list",
+    keys: ["allow"],
+    isOn: ({ allow }) => allow.length > 0 && !allow.some(isEveryone),
+  },
 ];
 
 /** An address that a visitor requests. */
 interface Address {
   host: string;
   path: string;
+}
+
+/** An address at which `route` would serve the pages that `guard` protects today with the labels `keys`. */
+export interface OpenedRoute {
+  address: Address;
+  route: Route;
+  guard: Route;
+  keys: string[];
+  loss: Loss;
 }
 
 function routesOf({ services }: ComparedStack): Routes {
@@ -73,14 +90,18 @@ function detours(routes: Routes, guarded: Route, { isOn }: Protection): Address[
 }
 
 /** The addresses that lose a protection, and those that newly lead around it. */
-function openedAddresses(before: Routes, after: Routes, protection: Protection): Address[] {
+function openedAddresses(
+  before: Routes,
+  after: Routes,
+  protection: Protection,
+): { address: Address; guard: Route }[] {
   const { isOn } = protection;
-  const unprotected = [...before.values(), ...after.values()].filter((address) => {
+  const unprotected = [...before.values(), ...after.values()].flatMap((address) => {
     const [old, next] = [routeFor(before, address), routeFor(after, address)];
     // The pages of a removed service are gone, even if another service answers at their address.
-    return (
-      old && next && isOn(old) && !isOn(next) && (next.service === old.service || next.id === address.id)
-    );
+    const isOpened =
+      old && next && isOn(old) && !isOn(next) && (next.service === old.service || next.id === address.id);
+    return isOpened ? { address, guard: old } : [];
   });
   const guarded = [...before.values()].filter((route) => isOn(route) && route.redirect === "");
   const distinct = new Map(
@@ -88,23 +109,28 @@ function openedAddresses(before: Routes, after: Routes, protection: Protection):
   );
   const bypassing = [...distinct.values()].flatMap((route) => {
     const known = detours(before, route, protection).map(({ path }) => path);
-    return detours(after, route, protection).filter(({ path }) => !known.some((open) => isBelow(open, path)));
+    return detours(after, route, protection)
+      .filter(({ path }) => !known.some((open) => isBelow(open, path)))
+      .map((address) => ({ address, guard: route }));
   });
   return [...unprotected, ...bypassing];
 }
 
-export function routeLosses(running: ComparedStack, wanted: ComparedStack): Loss[] {
+export function openedRoutes(running: ComparedStack, wanted: ComparedStack): OpenedRoute[] {
   const [before, after] = [routesOf(running), routesOf(wanted)];
   if (isDeepStrictEqual(before, after)) return [];
   return PROTECTIONS.flatMap((protection) =>
-    openedAddresses(before, after, protection).map((address) => {
-      const service = routeFor(after, address)?.service ?? "";
+    openedAddresses(before, after, protection).flatMap(({ address, guard }) => {
+      const route = routeFor(after, address);
+      if (!route) return [];
+      const { service } = route;
       const shown = address.host + address.path.replace(/^\/$/, "");
-      return newLoss("open", [shown, protection.name], {
+      const loss = newLoss("open", [shown, protection.name], {
         service,
         text: `${shown} would serve protected pages without their ${protection.noun}`,
         advice: `To keep it closed, add the ${protection.noun} to the labels of that route of ${service}`,
       });
+      return { address, route, guard, keys: protection.keys, loss };
     }),
   );
 }
@@ -113,7 +139,7 @@ const publicPorts = (service: ComparedService | undefined): PortConfig[] =>
   (service?.spec.endpoint?.ports ?? []).filter(({ protocol, hostIp }) => protocol === "tcp" && hostIp === "");
 
 /** Ports that are newly published on all addresses although nobody has asked for that, and lead to a database or past a route. */
-export function portLosses(running: ComparedStack, wanted: ComparedStack): Loss[] {
+export function openedPorts(running: ComparedStack, wanted: ComparedStack): { port: number; loss: Loss }[] {
   return wanted.services.flatMap((service) => {
     const { name } = service.spec;
     const old = serviceNamed(running, name);
@@ -129,11 +155,12 @@ export function portLosses(running: ComparedStack, wanted: ComparedStack): Loss[
       const isDatabase = DATABASE_PORTS.includes(port) && !isRiskAccepted && !wanted.acceptsPublicDatabases;
       if (!isDatabase && !isGuarded(old, port)) return [];
       const key = shortName(wanted, name);
-      return newLoss("open", [key, port], {
+      const loss = newLoss("open", [key, port], {
         service: name,
         text: `port ${port} of ${name} would be published on all addresses, ${isDatabase ? "which makes the database public" : "without the protection of its route"}`,
         advice: `To keep it private, remove it from ports, and connect with creel port-forward ${key} ${port}. To publish it, write 0.0.0.0:${publishedPort || port}:${port}`,
       });
+      return { port, loss };
     });
   });
 }

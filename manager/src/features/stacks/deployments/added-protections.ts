@@ -1,0 +1,68 @@
+// A failed deployment is undone, except for the protections that it has added.
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { deploymentsOf } from "@creel/shared/kinds/deployment";
+import { runningStack } from "../losses/check.ts";
+import type { ComparedStack } from "../losses/stack.ts";
+import { type KeptProtections, keepProtections } from "../rollback/protections.ts";
+import { type Round, serviceIn } from "../round.ts";
+import { updatedServices } from "./converted-data.ts";
+
+/** The stack with these specs in place of its own. They come last, so that they win a route that two services claim. */
+function withSpecs(stack: ComparedStack, specs: ServiceSpec[]): ComparedStack {
+  const others = stack.services.filter(({ spec }) => !specs.some(({ name }) => name === spec.name));
+  return {
+    ...stack,
+    services: [...others, ...specs.map((spec) => ({ spec, fallbacks: [], undeclaredPorts: [] }))],
+  };
+}
+
+/** The protections that undoing the deployment would remove. */
+export function addedProtections(round: Round): KeptProtections {
+  const { view, deployment } = round;
+  const updated = updatedServices(round);
+  // The updater may have rolled a service back already.
+  const deployed = withSpecs(
+    runningStack(view, deployment.stack),
+    updated.map(({ step }) => serviceIn(round, step.service).spec),
+  );
+  const displaced = deployment.displaced.flatMap(({ spec }) => spec ?? []);
+  const earlier = withSpecs(deployed, [...updated.map(({ before }) => before), ...displaced]);
+  return keepProtections(deployed, earlier, deployment.acceptLosses);
+}
+
+/** With `failure_action: rollback`, the updater itself returns to the previous spec. Adds the new protections to that. */
+export function protectPreviousSpec({ view, deployment, actions }: Round): void {
+  for (const { kind } of actions) {
+    const service = kind?.$case === "putService" ? kind.value.service : undefined;
+    if (!service?.previousSpec || service.spec.update?.failureAction !== "rollback") continue;
+    const deployed = withSpecs(runningStack(view, deployment.stack), [service.spec]);
+    const { specs } = keepProtections(
+      deployed,
+      withSpecs(deployed, [service.previousSpec]),
+      deployment.acceptLosses,
+    );
+    service.previousSpec = specs.get(service.spec.name) ?? service.previousSpec;
+  }
+}
+
+/** Says what a failed deployment leaves closed, and how to open it. */
+export function closedLines(round: Round, isUndone: boolean): string[] {
+  const { view, deployment } = round;
+  const { losses, authServices } = addedProtections(round);
+  const isAffected = deployment.steps.some(
+    ({ service, state, isUndoneAlone }) =>
+      (state === "failed" && authServices.includes(service)) ||
+      (isUndoneAlone && losses.some((loss) => loss.service === service)),
+  );
+  if (losses.length === 0 || !(isUndone || isAffected)) return [];
+  const { stack } = deployment;
+  const target = deploymentsOf(view, stack).findLast(({ state }) => state === "completed");
+  const accept = losses.map(({ name }) => `--accept-loss ${name}`).join(" ");
+  const command = target
+    ? `creel stack rollback ${stack} ${target.number} ${accept}`
+    : `remove the protection from the compose file, and run creel up ${accept}`;
+  return [
+    ...losses.map(({ text }) => `The new protection stays, because otherwise ${text}`),
+    `To open it again: ${command}`,
+  ];
+}
