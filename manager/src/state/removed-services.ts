@@ -2,7 +2,6 @@
 
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
@@ -40,17 +39,17 @@ export function removedServices(view: StoreView, stack: string): RemovedService[
 }
 
 /** A stack's removal deletes its deployments. Its record then tells where the services had their data, unless that goes too. */
-export function rememberServices(view: StoreView, { stack, volumes }: RemoveStack): ObjectWrite[] {
+export function rememberServices(view: StoreView, stack: string, keepsData: boolean): ObjectWrite[] {
   const record = view.of(STACK_RECORDS).get(stack);
   if (!record) return [];
   const hasData = (spec: ServiceSpec): boolean =>
     dataMounts(spec.task.container.mounts).length > 0 &&
     !policyOf(spec).data.isCache &&
     factsIn(spec.labels).runOf === undefined;
-  const specs = volumes ? [] : view.servicesOfStack(stack).map(({ spec }) => spec);
+  const specs = view.servicesOfStack(stack).map(({ spec }) => spec);
   // A repeated removal finds no services.
-  const earlier = volumes ? [] : removedServices(view, stack).map(({ spec }) => spec);
-  const remembered = [...specs, ...earlier].filter(hasData).map(
+  const earlier = removedServices(view, stack).map(({ spec }) => spec);
+  const remembered = (keepsData ? [...specs, ...earlier] : []).filter(hasData).map(
     ({
       name,
       task: {

@@ -3,6 +3,7 @@ import { conflict } from "@creel/shared";
 import { type Procedure, type RemoveStack, StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { stacksOf } from "@creel/shared/kinds/docker";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { recordOf } from "@creel/shared/kinds/stack-record";
 import { refuseLosses, removalLosses } from "@creel/shared/losses";
@@ -36,9 +37,13 @@ export function removeStack(request: RemoveStack, { view }: RequestContext): Pro
   });
   if (objectsOf(view, stack).length === 0)
     procedure.notes.push({ text: `Nothing found in stack: ${stack}`, warning: true });
+  const returnsToDocker = runningProcedures(view).some(
+    ({ migration, subject }) =>
+      migration && stacksOf(subject, migration).some((each) => each.stack === stack),
+  );
   const writes = [
     PROCEDURES.put(procedure, ABSENT),
-    ...rememberServices(view, request),
+    ...rememberServices(view, stack, !volumes && !returnsToDocker),
     ...deploymentsOf(view, stack).map(({ id }) => DEPLOYMENTS.remove(id)),
   ];
   return { actions: [write(writes)], id: procedure.id, warnings: [] };

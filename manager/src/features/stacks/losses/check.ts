@@ -10,6 +10,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { removedServices } from "../../../state/removed-services.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
+import { migrationOf } from "../migrations.ts";
 import { dataLoss, lostMounts } from "./data.ts";
 import { recordedFiles, runningFiles } from "./files.ts";
 import { findLosses } from "./find.ts";
@@ -43,7 +44,8 @@ export function runningStack(view: StoreView, name: string): ComparedStack {
   return {
     name,
     services,
-    removed: removedServices(view, name),
+    // A migration brings the data that Docker has.
+    removed: migrationOf(view, name) ? [] : removedServices(view, name),
     repositories: repositoriesOf(record),
     configurationPaths: (record?.paths ?? [])
       .filter(({ kind, nodePath }) => kind === PathKind.PATH_KIND_CONFIGURATION && nodePath !== "")
