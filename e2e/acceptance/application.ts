@@ -43,7 +43,7 @@ export interface Application {
   files: string[];
   /** Other variables of the compose files. Environments do not read `.env`, and must not share a published port. */
   variables(environment: "production" | "staging" | "previews"): Record<string, string>;
-  /** The secret files of production that previews may read. */
+  /** The secret files and env files of production that previews may read. */
   sharedWithPreviews?: string[];
   /** Archives for `creel load` of the images that the project would pull. Installs their contents first. */
   images(): Promise<Buffer[]>;

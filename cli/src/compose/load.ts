@@ -58,6 +58,8 @@ export interface LoadedStack extends Pick<LoaderState, "localPaths" | "variables
   unusedValues: string[];
   /** The cluster's variables for which a service's `env_file` has another value. */
   overriddenValues: { key: string; variable: string }[];
+  /** The paths under `env_file` of the active services. */
+  serviceEnvFiles: string[];
   /** The ports that the files publish, but the environment does not. */
   unpublished?: string[];
   /** By service: the keys that use an unset variable. */
@@ -160,6 +162,7 @@ function readStack(
     nameInEnvFile,
     unusedValues: stored.filter((name) => !used.includes(name)),
     overriddenValues: overriddenByEnvFiles(services, model.services, stored),
+    serviceEnvFiles: Object.values(services).flatMap(({ env_file = [] }) => env_file.map(({ path }) => path)),
     fallbacks,
     lookedUp: sources.lookedUp,
     lookup: project.lookup,

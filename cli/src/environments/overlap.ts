@@ -5,6 +5,7 @@ import { isWithin } from "@creel/shared/data-files";
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
 import { isCommonPath } from "@creel/shared/mount-kinds";
+import type { LoadedStack } from "../compose/load.ts";
 import type { Model } from "../compose/model.ts";
 import { composeLabels } from "../policy.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
@@ -90,11 +91,14 @@ function hostsIn(labels: Record<string, string>): ResourceUse[] {
 }
 
 /** Loads an environment other than the selected one; undefined if its files cannot be read. */
-function modelOf(environment: StackEnvironment, folder: string, raw = false): Model | undefined {
+function loadOther(environment: StackEnvironment, folder: string, raw = false): LoadedStack | undefined {
   try {
     // The shell's variables are meant only for the selected environment.
-    return loadEnvironment(environment, { namesOnly: true, raw }, { env: { HOME: process.env.HOME }, folder })
-      .model;
+    return loadEnvironment(
+      environment,
+      { namesOnly: true, raw },
+      { env: { HOME: process.env.HOME }, folder },
+    );
   } catch (error) {
     // a checkout need not have the files of other environments
     if (isCreelError(error, "invalid_stack_file") || isCreelError(error, "invalid_parameter"))
@@ -105,7 +109,7 @@ function modelOf(environment: StackEnvironment, folder: string, raw = false): Mo
 
 /** The volumes and hosts that an environment's files declare. They are reserved even while it is not deployed. */
 export function declaredUses(environment: StackEnvironment, folder: string): ResourceUse[] {
-  const { volumes = {}, services = {} }: Partial<Model> = modelOf(environment, folder) ?? {};
+  const { volumes = {}, services = {} }: Partial<Model> = loadOther(environment, folder)?.model ?? {};
   return [
     ...Object.entries(volumes).map(
       ([key, { name, external }]): ResourceUse => ({
@@ -117,19 +121,11 @@ export function declaredUses(environment: StackEnvironment, folder: string): Res
   ];
 }
 
-/** The source files of `secrets` that another environment also uses for secrets. */
-export function commonSecretFiles(
-  secrets: Model["secrets"],
-  other: StackEnvironment,
-  folder: string,
-): string[] {
-  const filesOf = (all: Model["secrets"] = {}) => Object.values(all).flatMap(({ file }) => file ?? []);
-  const own = filesOf(secrets);
-  if (own.length === 0) return [];
+/** Loads as much of another environment as this checkout allows, with all profiles. */
+export function readOtherEnvironment(other: StackEnvironment, folder: string): LoadedStack | undefined {
   // A checkout for previews may lack the other's env files, and the variables in them.
-  const readable = { ...other, envFiles: other.envFiles.filter(existsSync) };
-  const theirs = filesOf((modelOf(readable, folder) ?? modelOf(readable, folder, true))?.secrets);
-  return own.filter((file) => theirs.includes(file));
+  const readable = { ...other, envFiles: other.envFiles.filter(existsSync), profiles: ["*"] };
+  return loadOther(readable, folder) ?? loadOther(readable, folder, true);
 }
 
 function conflicts(a: ResourceUse, b: ResourceUse): boolean {

@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnvironments } from "../../src/environments/file.ts";
 import {
-  commonSecretFiles,
   declaredUses,
   overlap,
   type ResourceReferences,
@@ -45,8 +44,7 @@ describe("an overlap between two environments", () => {
       writeFileSync(
         join(folder, "compose.yaml"),
         `services: {web: {image: x, labels: {creel.http.hosts: "$HOST,admin.example"}}}
-volumes: {own: {}, named: {name: pgdata}, media: {external: true}}
-secrets: {common: {file: key}, own: {file: "$HOST.key"}}`,
+volumes: {own: {}, named: {name: pgdata}, media: {external: true}}`,
       );
       const text = `environments:
   a: {stack: a, files: compose.yaml, variables: {HOST: a.example}}
@@ -62,9 +60,6 @@ secrets: {common: {file: key}, own: {file: "$HOST.key"}}`,
         "the host admin.example",
       ]);
       assert.deepEqual(c, []);
-      const secrets = { common: { file: join(folder, "key") }, own: { file: join(folder, "a.example.key") } };
-      const other = parseEnvironments(text, folder).get("b") ?? assert.fail();
-      assert.deepEqual(commonSecretFiles(secrets, other, folder), [join(folder, "key")]);
     } finally {
       rmSync(folder, { recursive: true });
     }

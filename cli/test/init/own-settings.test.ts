@@ -5,11 +5,11 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { placeholderFor } from "@creel/shared/env-placeholders";
 import { listContext } from "../../src/commands/build/context.ts";
-import { refuseLocalEnvFiles } from "../../src/commands/stack/up/local-env-files.ts";
+import { checkBuildFiles, checkDeployedFiles } from "../../src/commands/stack/up/file-leaks.ts";
 import type { LoadedStack } from "../../src/compose/load.ts";
+import type { Build } from "../../src/compose/model.ts";
 import { environmentNamed, previewNamed } from "../../src/environments/file.ts";
 import { loadEnvironment } from "../../src/environments/load.ts";
-import { commonSecretFiles } from "../../src/environments/overlap.ts";
 import type { InitOptions } from "../../src/init/answers.ts";
 import { type InitPlan, planInit } from "../../src/init/plan.ts";
 
@@ -47,6 +47,13 @@ describe("an environment's own settings", () => {
       name === "previews" ? previewNamed("pr-1", folder) : environmentNamed(name, folder),
       { clusterValues: new Set(stored) },
       { env, folder },
+    );
+  const checkBuild = (build: Build, stored: string[] = []): void =>
+    checkBuildFiles(
+      { environment: environmentNamed("production", folder), warn: assert.fail },
+      load("production", stored),
+      build,
+      folder,
     );
   const toStore = ({ steps }: InitPlan, name: string): string[] =>
     /values of (.*) in the/
@@ -118,13 +125,14 @@ secrets: {key: {file: key.txt}}`,
 
   it("are compared with production's secret files even if its env files are missing", () => {
     write({
-      "creel.yaml": "environments: {production: {stack: shop, files: compose.yaml, env_files: absent.env}}",
+      "creel.yaml": `environments: {production: {stack: shop, files: compose.yaml, env_files: absent.env}}
+previews: {stack: pr, files: compose.yaml, host: "{name}.example"}`,
+      key: "1",
       "compose.yaml": `{services: {web: {image: "x:\${TAG:?}"}}, secrets: {key: {file: key}}}`,
     });
-    const file = join(folder, "key");
-    assert.deepEqual(commonSecretFiles({ key: { file } }, environmentNamed("production", folder), folder), [
-      file,
-    ]);
+    const target = { environment: previewNamed("pr-1", folder), warn: assert.fail };
+    const stack = load("previews", [], { TAG: "1" });
+    assert.throws(() => checkDeployedFiles(target, stack, new Map(), folder), /same secret as production/);
   });
 
   it("include a .dockerignore that keeps out local files, but not committed ones", async () => {
@@ -141,7 +149,7 @@ secrets: {key: {file: key.txt}}`,
       names.filter((name) => /\.env|key|\.git$/.test(name)),
       [".env.production"],
     );
-    refuseLocalEnvFiles({ context: folder });
+    checkBuild({}, ["KEY"]);
   });
 
   for (const [steps, ignore, file, isRefused] of [
@@ -164,12 +172,14 @@ secrets: {key: {file: key.txt}}`,
     it(`${isRefused ? "refuse" : "allow"} a build with ${JSON.stringify([steps, ignore, file])}`, () => {
       write({
         ".gitignore": "*.env\n*.local",
+        "creel.yaml": "environments: {production: {stack: shop, files: compose.yaml}}",
+        "compose.yaml": "services: {web: {build: .}}",
         ".dockerignore": ignore,
         Dockerfile: `FROM x\n${steps}`,
         [file]: "",
       });
       for (const build of [{}, { dockerfile_inline: `FROM x\n${steps}` }]) {
-        const check = () => refuseLocalEnvFiles({ context: folder, ...build });
+        const check = () => checkBuild(build);
         if (isRefused) assert.throws(check, new RegExp(`would contain ${file}, which git ignores`));
         else check();
       }

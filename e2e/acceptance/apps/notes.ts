@@ -25,7 +25,7 @@ export const notes: Application = {
   variables: () => ({ POSTGRES_PASSWORD: "dev-password" }),
   images: djangoImages,
   databases: [{ service: "db", volume: "pgdata", process: /^postgres$/, hasContinuousBackup: true }],
-  sharedWithPreviews: ["./secrets/django_key"],
+  sharedWithPreviews: ["./.env", "./secrets/django_key"],
   secret: { name: "django_key", service: "web", loggedOut: /^not logged in/ },
 
   release(checkout, version) {

@@ -146,6 +146,18 @@ previews: {stack: own-preview, files: [compose.yaml, compose.prod.yaml], host: "
       /same secret as production, from \.\/key.txt/,
     );
     await project.write(previews("shared: [./key.txt]")).ok(...up, "--dry-run");
+
+    project.write({
+      ".gitignore": ".env\nlive.txt",
+      "live.txt": "live",
+      "compose.yaml": "services: {web: {build: .}}",
+      "compose.prod.yaml": "secrets: {key: {file: live.txt}}",
+      "creel.yaml": `environments: {production: {stack: own, files: [compose.yaml, compose.prod.yaml]}}
+previews: {stack: own-preview, files: compose.yaml, host: "{name}.own-preview.internal"}`,
+    });
+    assert.match(await project.fails(...up), /would contain live\.txt, which belongs to production/);
+    project.write({ "compose.yaml": 'services: {web: {image: busybox, volumes: ["./.env:/.env:ro"]}}' });
+    assert.match(await project.fails(...up), /would get \.\/\.env, which git ignores, through a mount/);
     await project.ok("down", "--preview", "a");
   });
 });

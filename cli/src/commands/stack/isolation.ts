@@ -1,6 +1,6 @@
 // Prevents an environment or preview from using the data, secrets, networks and hosts of the project's other environments.
 
-import { relative, resolve } from "node:path";
+import { resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
 import type { StackObjects } from "../../compose/existing.ts";
@@ -9,7 +9,6 @@ import type { ResolvedPath } from "../../compose/paths/resolve.ts";
 import type { Context } from "../../context.ts";
 import { ENVIRONMENTS_FILE, findEnvironments, mayShareCluster } from "../../environments/file.ts";
 import {
-  commonSecretFiles,
   declaredUses,
   overlap,
   type ResourceReferences,
@@ -21,24 +20,8 @@ import { stackFilter } from "./objects.ts";
 
 const ADVICE = `Give each its own, for example with a variable in the name, or mount it with :ro. To share one on purpose, list its name under shared in ${ENVIRONMENTS_FILE}`;
 
-/** An environment with any other name may be production. */
-const FOR_TESTS = /^(staging|stage|test|testing|dev|development|qa)\b/i;
-
 function otherEnvironments({ stack }: StackEnvironment): StackEnvironment[] {
   return [...(findEnvironments(process.cwd())?.values() ?? [])].filter((each) => each.stack !== stack);
-}
-
-/** Rejects a preview that reads a secret file of production. Other sharing that is not declared causes a warning. */
-export function checkSecretFiles({ environment, warn }: Context, { folder, model }: LoadedStack): void {
-  if (!environment) return;
-  for (const other of otherEnvironments(environment))
-    for (const file of commonSecretFiles(model.secrets, other, process.cwd())) {
-      if ([...environment.shared, ...other.shared].includes(file)) continue;
-      const path = `./${relative(folder, file)}`;
-      const text = `${describeEnvironment(environment)} has the same secret as ${other.name}, from ${path}: give each its own with creel env set, or add shared: [${path}] to ${ENVIRONMENTS_FILE}`;
-      if (environment.preview && !FOR_TESTS.test(other.name)) throw invalid(text);
-      warn(`WARNING: ${text}`);
-    }
 }
 
 /** Rejects a deployment that would start sharing a resource with another environment. Existing sharing only causes a warning. */

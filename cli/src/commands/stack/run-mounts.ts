@@ -21,6 +21,7 @@ import type { Context } from "../../context.ts";
 import { mountedVolume } from "../../scope/mounted-volume.ts";
 import { fetchObjects } from "./objects.ts";
 import { clusterPaths } from "./up/cluster-paths.ts";
+import { checkMountedFiles } from "./up/file-leaks.ts";
 import { queryNodePaths } from "./up/inspect.ts";
 import { sendValues } from "./up/values.ts";
 
@@ -47,6 +48,7 @@ export async function withMounts(
   const { services } = await fetchObjects(context.client, stack);
   const cluster = { ...clusterPaths(stack, paths, services), Others: undefined, isOneOff: true };
   const resolvedPaths = resolveRunPaths(stack, project, key, cluster);
+  if (files) checkMountedFiles(context, files, resolvedPaths);
 
   const { ContainerSpec: container, Placement } = spec.TaskTemplate;
   const own = mounts.map((mount) => {

@@ -21,6 +21,11 @@ export function trackedFiles(folder: string): string[] | undefined {
   return found === undefined ? undefined : splitOnNul(found);
 }
 
+/** Whether git tracks the file at this absolute path. */
+export function isTracked(path: string): boolean {
+  return Boolean(git(dirname(path), ["--literal-pathspecs", "ls-files", "--", basename(path)]));
+}
+
 /** When the last commit that changed a directory was made, in Unix seconds; undefined if it has uncommitted changes. */
 export function committedAt(folder: string): number | undefined {
   if (git(folder, ["--no-optional-locks", "status", "--porcelain", "--", "."]) !== "") return undefined;

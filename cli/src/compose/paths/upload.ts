@@ -1,7 +1,7 @@
 // Computes which files a deployment uploads for a bind-mounted path.
 
 import { randomBytes } from "node:crypto";
-import { posix } from "node:path";
+import { join, posix } from "node:path";
 import type { SentListing } from "@creel/shared/api/stack-records";
 import { entryDigest, isPlaceholder, isWithin } from "@creel/shared/data-files";
 import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
@@ -30,6 +30,8 @@ export interface PathUpload {
   /** A description for the user, printed after the path. */
   note: string;
   notices: DataNotice[];
+  /** The absolute paths of the local files that tasks get. */
+  localFiles?: string[];
 }
 
 /** Stops a deployment that would destroy data. */
@@ -46,10 +48,12 @@ export interface UploadOptions {
 
 /** Plans the upload of a path that is neither a node path nor stored inside another path. */
 export function planUpload(decision: PathDecision, o: UploadOptions): PathUpload {
-  return new UploadPlanner(decision, o).plan();
+  const planner = new UploadPlanner(decision, o);
+  return { ...planner.plan(), localFiles: planner.localFiles };
 }
 
 class UploadPlanner {
+  localFiles: string[] = [];
   readonly #decision: PathDecision;
   readonly #options: UploadOptions;
   readonly #shown: string;
@@ -265,11 +269,10 @@ class UploadPlanner {
   }
 
   #read(isSkipped: (name: string) => boolean): TreeEntry[] {
-    return readTree(
-      this.#decision.mounted.path,
-      (name) => name !== "" && isSkipped(name),
-      this.#options.budget,
-    );
+    const root = this.#decision.mounted.path;
+    const entries = readTree(root, (name) => name !== "" && isSkipped(name), this.#options.budget);
+    this.localFiles = entries.filter(({ type }) => type === "file").map(({ path }) => join(root, path));
+    return entries;
   }
 
   #tree(tree: Partial<FileTree>): Buffer {

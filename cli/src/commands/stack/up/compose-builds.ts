@@ -17,7 +17,7 @@ import { openContext } from "../../build/context.ts";
 import { type ImageLookups, type ImageOptions, tagForStack } from "../images.ts";
 import { BuildInputs } from "./build-inputs.ts";
 import { BuildNodes } from "./build-node.ts";
-import { refuseLocalEnvFiles } from "./local-env-files.ts";
+import { checkBuildFiles } from "./file-leaks.ts";
 import type { ReadAhead } from "./read-ahead.ts";
 
 export interface BuildOptions extends ImageOptions {
@@ -78,7 +78,7 @@ export async function buildImages(
       ]),
     ];
     try {
-      if (context.environment) refuseLocalEnvFiles({ context: stack.folder, ...build });
+      checkBuildFiles(context, stack, build);
       const contexts: NamedContext[] = [];
       for (const [named, where] of Object.entries(build.additional_contexts ?? {})) {
         const other = where.startsWith("service:")

@@ -18,13 +18,13 @@ import type { Context } from "../../../context.ts";
 import { fetchStackPaths } from "../../../rest/stack-paths.ts";
 import { inspectDocker } from "../docker/migrate.ts";
 import { resolveLikeDocker, type Takeover } from "../docker/takeover.ts";
-import { checkSecretFiles } from "../isolation.ts";
 import { explainNoManager } from "../no-manager.ts";
 import { fetchObjects } from "../objects.ts";
 import { openPreview } from "../preview.ts";
 import { headingOf } from "../summary.ts";
 import { promoteCacheLabels } from "./cache-label.ts";
 import { clusterPaths } from "./cluster-paths.ts";
+import { checkDeployedFiles } from "./file-leaks.ts";
 import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
 import type { Project, Selection } from "./load.ts";
@@ -87,12 +87,12 @@ export async function inspectServices(
   const { name, stack, keys } = selection;
   const { objects, takeover } = found;
   refuseOverriddenValues(selection, objects);
-  checkSecretFiles(context, stack);
   // A migration would not copy volumes that are labelled as caches.
   if (!takeover) promoteCacheLabels(name, stack.model, objects.services);
   const paths = clusterPaths(name, found.paths, objects.services);
   const place = (cluster: ClusterPaths) => resolveBindPaths(name, stack, cluster, { ...o, keys });
   const resolvedPaths = takeover ? resolveLikeDocker(takeover, paths, place) : place(paths);
+  checkDeployedFiles(context, stack, resolvedPaths);
   const names = keys.map((key) => clusterName(name, key));
   // A migration creates the external objects itself.
   if (!takeover) checkExternal(stackSpecs(name, stack), objects, names);
