@@ -30,7 +30,7 @@ export function settingAt({ spec, files }: ComparedService, key: string): string
 
 const isSameFallback = (a: Fallback, b: Fallback): boolean => a.key === b.key && a.unset === b.unset;
 
-/** The keys that the program gets as its variables and arguments. */
+/** The keys that the program gets as its variables and arguments. A rollback keeps the values of only these. */
 const isProgramInput = (key: string): boolean => /^(environment\.|(env_file|command|entrypoint)$)/.test(key);
 
 /** One loss for each unset variable in the judged keys, however many services use it. No text contains a value. */
