@@ -41,3 +41,19 @@ describe("the list of tasks", () => {
     );
   });
 });
+
+describe("a task's timestamp", () => {
+  const timestampOf = (state: TaskState): number => {
+    const task = Task.fromPartial({
+      spec: { container: {} },
+      runningSince: 1_000,
+      status: { state, timestamp: 9_000 },
+    });
+    return Date.parse(toTask(task, () => undefined).Status.Timestamp);
+  };
+
+  it("is when it reached its state, whatever its node has reported since", () => {
+    assert.equal(timestampOf(TaskState.TASK_STATE_RUNNING), 1_000);
+    assert.equal(timestampOf(TaskState.TASK_STATE_FAILED), 9_000);
+  });
+});

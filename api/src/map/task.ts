@@ -27,6 +27,11 @@ export function desiredState(task: Task): TaskState {
   return runs && task.jobIteration !== 0 ? TaskState.TASK_STATE_COMPLETE : task.desiredState;
 }
 
+/** When the task reached its state. A running task's status is renewed whenever its health or its ports change. */
+function stateSince({ status, runningSince }: Task): number {
+  return (status?.state === TaskState.TASK_STATE_RUNNING && runningSince) || (status?.timestamp ?? 0);
+}
+
 /** A task in Docker's format. */
 export function toTask(task: Task, networkOf: (id: string) => Network | undefined): Api.Task {
   const { status } = task;
@@ -49,7 +54,7 @@ export function toTask(task: Task, networkOf: (id: string) => Network | undefine
     Slot: task.slot || undefined,
     NodeID: task.nodeId || undefined,
     Status: {
-      Timestamp: fromMillis(status?.timestamp ?? 0),
+      Timestamp: fromMillis(stateSince(task)),
       State: taskStateName(status?.state ?? 0),
       Message: status?.message ?? "",
       Err: status?.err || nodeLossError(task),
