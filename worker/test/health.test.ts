@@ -15,6 +15,11 @@ describe("health checks of compose files", () => {
     assert.equal(text(1, "404 not found\nmore"), "unhealthy container: 404 not found more");
   });
 
+  it("name the exit code if there is no output", () => {
+    const text = unhealthyText(HealthResult.fromPartial({ exitCode: 139, output: "\n" }));
+    assert.equal(text, "unhealthy container: its health check exited with code 139");
+  });
+
   it("show the cause at the end of a long output", () => {
     const output = `Traceback:\n${"  File app.py\n".repeat(200)}ConnectionError: no broker\n`;
     const text = unhealthyText(HealthResult.fromPartial({ exitCode: 1, output }));

@@ -29,6 +29,7 @@ export function unhealthyText(last: HealthResult | undefined): string {
     /executable file not found|exec failed.*no such file|sh: .*: (command )?not found/.test(
       last?.output ?? "",
     );
-  if (!lacksProgram) return `unhealthy container${output === "" ? "" : `: ${output}`}`;
+  const reason = output || (last && `its health check exited with code ${last.exitCode}`);
+  if (!lacksProgram) return `unhealthy container${reason ? `: ${reason}` : ""}`;
   return `unhealthy container: the health check's program is not in the image (${output}); unlike docker compose, Creel replaces unhealthy containers: fix healthcheck.test, or turn it off with healthcheck.disable`;
 }
