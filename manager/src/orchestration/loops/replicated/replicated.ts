@@ -1,8 +1,9 @@
 import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { EJECTED_TASKS } from "@creel/shared/kinds/site-failures";
 import { isComposeService } from "../../../state/feature-state/compose-services.ts";
-import { isAsleep, wantedReplicas } from "../../../state/feature-state/mod.ts";
+import { isAsleep, unhealthyBackends, wantedReplicas } from "../../../state/feature-state/mod.ts";
 import { hasMembers } from "../../../state/serving/members.ts";
 import { findPortFailures } from "../../../state/serving/ports.ts";
 import {
@@ -101,8 +102,8 @@ function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]
 }
 
 /**
- * Slots to remove: first those that do not serve, then the worst placed. Where replicas are addressed by their numbers, the
- * highest go instead.
+ * Slots to remove: first those that do not serve or are ejected, then the worst placed, or in a stack of `creel up` the highest.
+ * Members always lose the highest, since their own cluster knows them by their numbers.
  */
 function pickSurplus(
   view: StoreView,
@@ -114,17 +115,25 @@ function pickSurplus(
   const highestFirst = [...filled.keys()].sort((a, b) => b - a);
   if (count === filled.size || hasMembers(service)) return highestFirst.slice(0, count);
   const ready = [...filled.values()].flat().filter(acceptsTraffic);
-  const notServing = new Set(findPortFailures(service, ready).map(({ task }) => task));
+  const notListening = new Set(findPortFailures(service, ready).map(({ task }) => task));
+  const listening = ready.filter((task) => !notListening.has(task));
+  const ejected = view.of(EJECTED_TASKS);
   // a slot's newest task is the one that will remain
-  const serving = new Map(
-    ready.flatMap((task) => (notServing.has(task) ? [] : [[task.slot, task] as const])),
-  );
+  const serving = new Map(listening.filter(({ id }) => !ejected.get(id)).map((task) => [task.slot, task]));
   const worstFirst = isComposeService(view, service)
     ? highestFirst.filter((slot) => serving.has(slot))
     : sortByPlacement(view, service, [...serving.values()], now)
         .map(({ slot }) => slot)
         .reverse();
-  return [...highestFirst.filter((slot) => !serving.has(slot)), ...worstFirst].slice(0, count);
+  // an ejected task still gets connections, and an unhealthy one does if none is healthy
+  const usefulness = new Map([
+    ...unhealthyBackends(view, service).map(({ slot }) => [slot, 1] as const),
+    ...listening.map(({ slot }) => [slot, 2] as const),
+  ]);
+  const failing = highestFirst
+    .filter((slot) => !serving.has(slot))
+    .sort((a, b) => (usefulness.get(a) ?? 0) - (usefulness.get(b) ?? 0));
+  return [...failing, ...worstFirst].slice(0, count);
 }
 
 /**
