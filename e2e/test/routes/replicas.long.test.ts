@@ -172,6 +172,36 @@ describe("the replicas behind a route", () => {
     });
   });
 
+  it("lose an ejected one first in a scale-down, although it has the lowest number", async () => {
+    const project = new Project(fixture.lab, "shop");
+    const up = async (replicas: number): Promise<void> => {
+      const web = {
+        image: "site",
+        hostname: "r{{.Task.Slot}}",
+        volumes: MOUNTS.map(([from, to]) => `${from}:${to}:ro`),
+        deploy: { replicas },
+        labels: { "creel.http.hosts": "shop.internal", "creel.http.port": "8000", "creel.http.https": "off" },
+      };
+      const { code, stdout, stderr } = await project
+        .write({ "compose.yaml": JSON.stringify({ services: { web } }) })
+        .run(["up"]);
+      assert.equal(code, 0, stdout + stderr);
+    };
+    const url = "http://shop.internal/?fail=r1";
+    for (const scaleDown of [() => cli().ok("service", "scale", "shop_web=2"), () => up(2)]) {
+      await up(3);
+      await allServe("http://shop.internal/");
+      await using _ = keepVisiting((i) => ask(address(i), url));
+      await eventually("it is ejected", async () =>
+        assert.match(await statusText(), /shop_web\.1 on node\d fails requests/),
+      );
+      await scaleDown();
+      const slots = (await runningTasks(fixture.lab, "node1", "shop_web")).map(({ Slot }) => Slot);
+      assert.deepEqual(slots.sort(), [2, 3]);
+      await until("no request fails", async () => (await errorsOf(9, url)) === 0);
+    }
+  });
+
   it("are rolled back if their release fails every gRPC call, but not for the errors of clients", async () => {
     const project = new Project(fixture.lab, "rpc");
     const up = (environment: Record<string, string>) => {
