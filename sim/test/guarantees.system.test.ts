@@ -1,6 +1,7 @@
 // Examples for what random histories do not reach: builds, mounted paths, and reports of health.
 import assert from "node:assert/strict";
 import { ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { DeployResult } from "../../cli/src/commands/stack/report/report.ts";
 import { Cluster } from "./histories/cluster.ts";
 import { parseHistory } from "./histories/history.ts";
 import type { Outcome } from "./histories/observation.ts";
@@ -34,6 +35,19 @@ describe("a complete deployment runs its release:", function () {
     await succeed(cluster, `alice: edit web image=${IMAGE} \n alice: creel up`);
     await succeed(cluster, "alice: edit web build=. \n alice: creel up --no-build");
     assert.match((await run(cluster, "alice: edit web \n alice: creel up")).output, /Building web/);
+  });
+
+  it("an image is built again for a service that only shares it", async () => {
+    const stackTags = { add: async () => {}, forget: async () => {}, has: async () => true };
+    using cluster = new Cluster(1, ONE_NODE, { stackTags });
+    await cluster.world.setUp();
+    await succeed(
+      cluster,
+      `alice: edit web image=${IMAGE} build=. \n alice: edit cron image=${IMAGE} \n alice: creel up --no-build`,
+    );
+    assert.match((await run(cluster, "alice: creel up cron")).output, /Building web/);
+    await succeed(cluster, "alice: creel up cron --no-build");
+    await succeed(cluster, "alice: edit other image=app:1 \n alice: creel up other");
   });
 
   it("--pull always runs the registry's image, although a node has built a newer one", async () => {
@@ -105,6 +119,46 @@ describe("a complete deployment runs its release:", function () {
     assert.equal(exitCode, 1);
     assert.match(output, /other files than your commit has\nRun git pull and creel up on that node/);
     assert.match(containerOf(cluster)?.image ?? "", /^app:1@/);
+  });
+});
+
+describe("a rollback that skips a service", function () {
+  this.timeout(60_000);
+
+  /** Deploys two releases, of which the second gives `web` a volume. */
+  async function addVolume(cluster: Cluster, worker: string): Promise<void> {
+    await cluster.world.setUp();
+    await succeed(
+      cluster,
+      "alice: edit web image=app:1 \n alice: edit worker image=app:1 \n alice: creel up",
+    );
+    await succeed(
+      cluster,
+      `alice: edit web image=app:2 volumes=data:/data \n alice: edit worker image=${worker} \n alice: creel up`,
+    );
+  }
+
+  async function rollBack(cluster: Cluster, options = ""): Promise<unknown[]> {
+    const { exitCode, output } = await run(cluster, `alice: creel stack rollback --json ${options}`);
+    const result: DeployResult = JSON.parse(/^\{.*/m.exec(output)?.[0] ?? output);
+    return [exitCode, result.Result, result.Skipped, result.Kept?.map(({ Name }) => Name)];
+  }
+
+  it("says so in its result and in the history, which names no commit", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await addVolume(cluster, "app:2");
+    assert.deepEqual(await rollBack(cluster), [0, "deployed", ["shop_web"], ["data:data:none"]]);
+    const { output } = await run(cluster, "alice: creel stack history");
+    assert.match(output, /^3 .* rollback to 1, web \(skipped\), worker \(image\) *$/m);
+  });
+
+  it("fails if it restores nothing else", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await addVolume(cluster, "app:1");
+    assert.deepEqual(await rollBack(cluster), [1, "failed", ["shop_web"], ["data:data:none"]]);
+    const restored = [0, "deployed", undefined, undefined];
+    assert.deepEqual(await rollBack(cluster, "1 --accept-loss=data:data:none"), restored);
+    assert.deepEqual(await rollBack(cluster, "1"), restored);
   });
 });
 

@@ -202,13 +202,14 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   }
 
   async function start(deploy: Deploy, warnings: string[], external: string[] = []): Promise<DeployResponse> {
-    const { volumeWarnings } = await rehearseBesideDocker(deploy, external);
+    const { volumeWarnings, rollback } = await rehearseBesideDocker(deploy, external);
     const before = await cluster.view();
     const reply = await cluster.control(requestOf(deploy));
     const view = await cluster.view();
     return {
       Deployment: toDeployment(find(view, reply.id), view),
       New: before.of(DEPLOYMENTS).get(reply.id) === undefined,
+      ...(rollback && { Rollback: rollback }),
       Ineffective: await ineffectiveIn(deploy),
       Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],
     };

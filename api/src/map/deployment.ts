@@ -25,6 +25,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Author: deployment.author,
     Commit: toCommit(deployment.commit),
     RollbackTo: deployment.rollbackTo || undefined,
+    Skipped: deployment.skippedServices.length > 0 ? deployment.skippedServices : undefined,
     State: state === "preparing" ? "running" : state,
     Behind: current ?? deployment.wait?.deployment,
     Waiting: deployment.wait?.text,
@@ -73,9 +74,15 @@ export function toRollbackChoices({
   rollbackTo,
   changedValues,
   avoidedLosses,
+  skippedServices,
 }: Stored): RollbackChoices | undefined {
   if (rollbackTo === 0) return undefined;
-  return { To: rollbackTo, ChangedValues: changedValues, Avoided: avoidedLosses.map(toLoss) };
+  return {
+    To: rollbackTo,
+    ChangedValues: changedValues,
+    Avoided: avoidedLosses.map(toLoss),
+    Skipped: skippedServices,
+  };
 }
 
 /** What a deployment changes. */

@@ -1,5 +1,5 @@
 // Chooses each service's image for `creel up --from`.
-import type { Commit } from "@creel/shared/api/stacks";
+import type { Commit, Deployment } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { digestOf, repositoryOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../compose/convert/names.ts";
@@ -32,6 +32,29 @@ export interface PromotedImages {
   /** The services whose builds stand behind the `built` images. */
   builders: Set<string>;
   warnings: string[];
+}
+
+/**
+ * Throws if an environment's deployments, newest first, may have left its services at different releases. `before` was the newest
+ * before the services were read.
+ */
+export function checkOneRelease(name: string, history: Deployment[], before: Deployment | undefined): void {
+  const [last] = history;
+  if (!last) return;
+  const again = `deploy it again with creel up -e ${name}`;
+  if (last.State === "failed") {
+    const good = history.find(({ State }) => State === "completed");
+    const rollback = good && !good.Skipped ? `, or run creel stack rollback -e ${name} ${good.Number}` : "";
+    throw invalid(
+      `deployment ${last.Number} of ${name} has failed, so its services may be of different versions: ${again}${rollback}`,
+    );
+  }
+  if (before?.State !== "completed" || before.Number !== last.Number)
+    throw invalid(`deployment ${last.Number} of ${name} is in progress: try again when it has finished`);
+  if (last.Skipped)
+    throw invalid(
+      `a rollback of ${name} has skipped ${last.Skipped.join(", ")}, so its services are of different versions: ${again}`,
+    );
 }
 
 /**

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import type { Deployment } from "@creel/shared/api/stacks";
 import type { Model } from "../../src/compose/model.ts";
 import { buildDifferences } from "../../src/environments/build-differences.ts";
-import { chooseImages, type PromotedImages } from "../../src/environments/promotion.ts";
+import { checkOneRelease, chooseImages, type PromotedImages } from "../../src/environments/promotion.ts";
 
 const RUNNING = {
   test_web: "test_web:latest@sha256:1",
@@ -56,5 +57,26 @@ describe("a promotion", () => {
     assert.throws(() => choose({ web: { build }, api: { build: { context: "/api" } } }), /no image for api/);
     assert.throws(() => choose({ db: { image: "postgres:16" } }), /runs postgres:17 as db/);
     assert.throws(() => choose({ loose: { image: "redis:7" } }), /without a digest/);
+  });
+});
+
+describe("the source of a promotion", () => {
+  const completed = { State: "completed" };
+  const failed = { State: "failed" };
+  const mixed = { ...completed, Skipped: ["test_web"] };
+  function check(...oldestFirst: object[]): void {
+    const history = oldestFirst.map((each, i) => ({ ...each, Number: i + 1 }) as Deployment).reverse();
+    checkOneRelease("staging", history, history[0]);
+  }
+
+  it("must not have a service that a rollback has skipped", () => {
+    assert.throws(() => check(completed, mixed), /has skipped test_web, .* creel up -e staging$/);
+    check(mixed, completed);
+  });
+
+  it("gets a rollback with a target as advice after a failure, if that leads to one release", () => {
+    assert.throws(() => check(completed, completed, failed, failed), /creel stack rollback -e staging 2$/);
+    assert.throws(() => check(failed), /has failed.* creel up -e staging$/);
+    assert.throws(() => check(completed, mixed, failed), /has failed.* creel up -e staging$/);
   });
 });

@@ -175,7 +175,15 @@ function Details({ deployment }: { deployment: Deployment }) {
       of={[
         ["Stack", <a href={href("stacks", Stack)}>{Stack}</a>],
         ["By", Author || NONE],
-        ["Commit", commit ?? <span class="muted">not deployed from a git checkout</span>],
+        [
+          "Commit",
+          commit ?? (
+            <span class="muted">
+              {deployment.Skipped ? "none, because it mixes releases" : "not deployed from a git checkout"}
+            </span>
+          ),
+        ],
+        ["Skipped", deployment.Skipped?.join(", ")],
         ["Restores", linkTo(RollbackTo)],
         ["Waits for", linkTo(Behind)],
         ["Started", new Date(CreatedAt).toLocaleString()],

@@ -167,6 +167,41 @@ volumes: {data: {}}`,
     assert.doesNotMatch(await api.write(environments("API_URL")).ok(...promotion), /differs|Building/);
   });
 
+  it("ships no release that was rolled back, through a shared image or a promotion", async () => {
+    const release = (version: number, volumes = "") => ({
+      Dockerfile: `FROM busybox\nENV VERSION=${version}\n`,
+      "compose.yaml": `services:
+  web: {build: ., image: "mixed:1", volumes: [${volumes}], ${RUNS}}
+  worker: {image: "mixed:1", ${RUNS}}
+volumes: {data: {}}`,
+    });
+    const app = new Project(fixture.lab, "mixed").write({
+      "creel.yaml": `environments:
+  staging: {files: compose.yaml, stack: mixed-staging}
+  production: {files: compose.yaml, stack: mixed}`,
+    });
+    const staging = [...UP, "-e", "staging"];
+    const promotion = [...UP, "-e", "production", "--from", "staging"];
+    const version = (name: string, key: string) =>
+      app.ok("stack", "exec", "--environment", name, key, "sh", "-c", "echo $VERSION");
+    await app.write(release(1)).ok(...staging);
+    await app.write(release(2, "data:/data")).ok(...staging);
+    await app.ok("stack", "rollback", "--probation=0s", "-e", "staging");
+    assert.match(await app.write(release(1)).fails(...promotion), /has skipped mixed-staging_web/);
+    await app.ok(...staging, "worker");
+    assert.deepEqual([await version("staging", "web"), await version("staging", "worker")], ["2", "1"]);
+    assert.match(await app.fails(...promotion), /has skipped mixed-staging_web/);
+    await app.write(release(1, "data:/data")).ok(...staging);
+
+    const failing =
+      'services: {check: {image: busybox, command: "false", deploy: {mode: replicated-job, restart_policy: {condition: none}}}}';
+    await app.write({ "compose.yaml": failing }).fails(...staging);
+    const [, advice = ""] = /or run creel (.*)/.exec(await app.write(release(1)).fails(...promotion)) ?? [];
+    await app.ok(...advice.split(" "), "--probation=0s");
+    await app.ok(...promotion);
+    assert.equal(await version("production", "web"), "1");
+  });
+
   it("rebuilds an image that it has built, and names an image that is older than its source", async () => {
     const source = (version: number) => ({ Dockerfile: `FROM busybox\nENV VERSION=${version}\n` });
     const web = `web: {build: ., image: "shop-web:1", ${RUNS}}`;

@@ -23,6 +23,8 @@ type More = {
   timeout?: number;
   probation?: number;
   rollbackTo?: number;
+  skipJobs?: boolean;
+  commit?: { id: string };
   acceptLosses?: string[];
   rollbackValues?: "keep" | "restore";
 };

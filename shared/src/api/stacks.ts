@@ -244,6 +244,8 @@ export interface Deployment {
   Commit?: Commit;
   /** The number of the deployment that this one restores. */
   RollbackTo?: number;
+  /** The services that a rollback, this or an earlier one, has left at another release. Absent if there are none. */
+  Skipped?: string[];
   State: "queued" | "running" | "completed" | "failed";
   /** The number of the earlier deployment that this one waits for. */
   Behind?: number;
@@ -273,6 +275,8 @@ export interface DeployResponse {
   Deployment: Deployment;
   /** False if the request matched the latest deployment, which is returned instead of a new one. */
   New: boolean;
+  /** Only for a rollback that changes something or has a choice. */
+  Rollback?: RollbackChoices;
   /** The settings that cannot take effect. */
   Ineffective: string[];
   Warnings: string[];
@@ -286,6 +290,8 @@ export interface RollbackChoices {
   ChangedValues: string[];
   /** The losses that it avoids unless they are accepted. `Advice` says what it keeps instead. */
   Avoided: Loss[];
+  /** The services that it leaves at another release. */
+  Skipped: string[];
 }
 
 /** The predicted effect of a deployment. */

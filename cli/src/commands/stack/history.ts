@@ -65,8 +65,11 @@ function commitCell(commit: Commit, isShort: boolean): string {
   return `${shortCommit(commit)} ${isTruncated ? `${letters.slice(0, MAX_SUBJECT - 1).join("")}…` : commit.Subject}`;
 }
 
-function summaryOf({ Stack, Changes, RollbackTo }: Deployment, isShort: boolean): string {
-  const start = RollbackTo ? [`rollback to ${RollbackTo}`] : [];
+function summaryOf({ Stack, Changes, RollbackTo, Skipped = [] }: Deployment, isShort: boolean): string {
+  const skipped = Skipped.filter((name) => !Changes.some(({ Name }) => Name === name)).map(
+    (name) => `${isShort ? name.replace(`${Stack}_`, "") : name} (skipped)`,
+  );
+  const start = RollbackTo ? [`rollback to ${RollbackTo}`, ...skipped] : [];
   if (!isShort) return [...start, ...Changes.map(plannedLine)].join("; ") || "none";
   const short = (text: string) =>
     text.replaceAll(`${Stack}_`, "").replace(/^(image) .*|^[A-Z].*\.(?=[A-Z]\w+$)/, "$1");

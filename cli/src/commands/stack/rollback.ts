@@ -113,22 +113,33 @@ async function rollBack(
         "the manager runs an older release, which always restores the old values: see creel cluster upgrade",
       );
   }
-  const { Deployment, New, Warnings } = await start(context, name, {
+  const { Deployment, New, Rollback, Warnings } = await start(context, name, {
     ...choicesOf(number, o),
     Timeout: o.timeout,
     Probation: o.probation,
     Author: author(),
   });
   o.outcome.deployment = Deployment;
+  o.outcome.rollback = Rollback;
   o.outcome.isUnchanged = !New && Deployment.State === "completed";
   // The deployment's own warnings are printed with its progress.
   const later = New && !o.detach ? Deployment.Warnings : [];
   for (const warning of Warnings) if (!later.includes(warning)) context.warn(warning);
+  const failIfAvoided = (): void => {
+    const losses = [...new Set(Rollback?.Avoided.map(({ Name }) => Name))];
+    if (losses.length > 0)
+      throw invalid(`nothing was rolled back, because these losses are not accepted: ${losses.join(", ")}`);
+  };
+  if (o.outcome.isUnchanged) failIfAvoided();
   context.print(
     New
       ? `Rolling back stack ${name} to deployment ${Deployment.RollbackTo}`
       : `Nothing to change in stack ${name}`,
   );
   for (const change of New ? Deployment.Changes : []) context.print(changeLine(change));
-  if (!o.outcome.isUnchanged) await followDeployment(context, Deployment, o);
+  if (o.outcome.isUnchanged) return;
+  await followDeployment(context, Deployment, o);
+  // A rollback after a failed deployment is recorded even if it has no changes.
+  const { Changes, Skipped } = o.outcome.deployment;
+  if (Changes.length === 0 && Skipped) failIfAvoided();
 }

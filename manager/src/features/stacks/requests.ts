@@ -40,6 +40,7 @@ import { isChangedManually } from "./manual-changes.ts";
 import { checkNotMigrating, checkNotOutdated } from "./migrations.ts";
 import { checkNetworks } from "./networks.ts";
 import { avoidedLossWarnings, avoidLosses } from "./rollback/manual.ts";
+import { releaseOf } from "./rollback/skipped-services.ts";
 import { chooseValues } from "./rollback/values.ts";
 import { leaveOutJobs } from "./running-jobs.ts";
 
@@ -113,9 +114,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
     timeout,
     probation,
     immediate,
-    commit: request.content
-      ? request.commit
-      : history.find((each) => each.number === scope.rollbackTo)?.commit,
+    commit: request.commit,
     ...scope,
     ...losses,
     recreate: [...new Set(request.recreate).intersection(new Set(content.services.map(nameOf)))],
@@ -124,16 +123,18 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   });
   const isFirst = preemptsQueue(deployment);
   if (isFirst) deployment.warnings = leaveOutJobs(view, deployment, content);
+  Object.assign(deployment, releaseOf(view, deployment, content));
   const { changes, steps, warnings } = diffDeployment({ view, deployment, content }, readValue);
   append(warnings, avoidedLossWarnings(deployment));
   append(deployment.warnings, avoidedLossWarnings(deployment));
   append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   // An equivalent deployment from another repository is recorded too, with the loss that it accepts.
-  // So is a planned rollback, with the choices that it offers.
+  // So is a planned rollback, with the choices that it offers, and a release that includes the services that were skipped.
   const isSame =
     last !== undefined &&
     !(request.onlyListsLosses && scope.changedValues.length + scope.avoidedLosses.length > 0) &&
     !losses.losses.some(({ kind }) => kind === "project") &&
+    last.skippedServices.every((name) => deployment.skippedServices.includes(name)) &&
     areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (isSame && open.includes(last) && request.recreate.length === 0) {

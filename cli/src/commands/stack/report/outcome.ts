@@ -1,4 +1,4 @@
-import type { Deployment } from "@creel/shared/api/stacks";
+import type { Deployment, RollbackChoices } from "@creel/shared/api/stacks";
 import type { Command } from "commander";
 import type { ProgressOptions } from "../../../live/progress-log.ts";
 import type { WaitOptions } from "../../service/wait.ts";
@@ -11,6 +11,8 @@ export interface Outcome {
   deployment?: Deployment;
   /** Nothing had to change, and `deployment` is an earlier one. */
   isUnchanged?: boolean;
+  /** What a rollback leaves out, as of its request. */
+  rollback?: RollbackChoices | undefined;
   /** The services that have a route or a published port. */
   exposed?: string[];
   /** The services to which nothing connects. */

@@ -1,6 +1,6 @@
 // The final report of `up`, `stack deploy` and `stack rollback`, as text or as one JSON document.
 
-import type { StackChange } from "@creel/shared/api/stacks";
+import type { Loss, StackChange } from "@creel/shared/api/stacks";
 import type { Clock } from "@creel/shared/clock";
 import { clientClock } from "../../../clock.ts";
 import { STORED_ENV_KEY } from "../../../compose/stored-env.ts";
@@ -27,6 +27,10 @@ export interface DeployResult {
   ProbationUntil?: string | undefined;
   Deployment?: number | undefined;
   Changes?: StackChange[] | undefined;
+  /** The services that a rollback leaves at another release, if there are any. */
+  Skipped?: string[] | undefined;
+  /** The losses that a rollback avoids by keeping a mount or a protection, if there are any. */
+  Kept?: Loss[] | undefined;
   Address?: string | undefined;
   Addresses?: string[];
   Ports?: PublishedPort[];
@@ -63,7 +67,8 @@ export async function withReport<O extends Options>(
 
   let isJsonPending = o.json;
   const printResult = (more: DeployResult): void => {
-    const { stack, deployment, isUnchanged, expiresAt, ineffective, unusedValues } = outcome;
+    const { stack, deployment, isUnchanged, expiresAt, ineffective, unusedValues, rollback } = outcome;
+    const skipped = rollback && (isUnchanged ? rollback.Skipped : deployment?.Skipped);
     const result: DeployResult = {
       Name: given.environment?.name,
       Stack: stack,
@@ -73,6 +78,8 @@ export async function withReport<O extends Options>(
       Ineffective: ineffective?.length ? ineffective : undefined,
       UnusedVariables: unusedValues?.length ? unusedValues : undefined,
       Changes: isUnchanged ? [] : deployment?.Changes,
+      Skipped: skipped?.length ? skipped : undefined,
+      Kept: rollback?.Avoided.length ? rollback.Avoided : undefined,
       Seconds: (clock.now() - start) / 1000,
     };
     if (isJsonPending) given.print(JSON.stringify(result));

@@ -4,7 +4,7 @@ import { clusterName, imageName } from "../../../compose/convert/names.ts";
 import type { Context } from "../../../context.ts";
 import { ImageLookups } from "../images.ts";
 import { workstationOf } from "../workstation.ts";
-import { type BuildOptions, type BuiltImage, buildImages } from "./compose-builds.ts";
+import { type BuildOptions, type BuiltImage, buildImages, otherBuilders } from "./compose-builds.ts";
 import { ImageChoice, type Request } from "./image-choice.ts";
 import type { Inspection } from "./inspect.ts";
 import type { Project } from "./load.ts";
@@ -65,9 +65,12 @@ export async function resolveImages(
     .flatMap(([key, service]) => (service.build ? [imageOf(key), ...(service.build.tags ?? [])] : []))
     .map(repositoryOf);
   const needed = keys.filter((key) => !takeover?.images.has(key));
+  const builders = otherBuilders(name, stack.model, needed).filter((key) => !takeover?.images.has(key));
   const building =
     o.promotion?.built ??
-    lookups.during(buildImages(context, name, stack, needed, lookups, { ...o, buildNodes }));
+    lookups.during(
+      buildImages(context, name, stack, [...needed, ...builders], lookups, { ...o, buildNodes }),
+    );
 
   const ofServices: Images["ofServices"] = new Map();
   const resolving = Promise.all(

@@ -116,6 +116,33 @@ export async function buildImages(
   return builtByKey;
 }
 
+/**
+ * The services outside `keys` that build an image which those in `keys` run, mount or use in a hook. Without that build, the tag
+ * would mean the last one, which may have been rolled back.
+ */
+export function otherBuilders(stack: string, { services }: Model, keys: string[]): string[] {
+  const builders = Object.entries(services).filter(([, { build }]) => build);
+  const used = keys.flatMap((key) => {
+    const { image, pre_start = [], volumes = [] } = services[key] ?? {};
+    return [
+      imageName(stack, key, image),
+      ...pre_start.flatMap((hook) => hook.image ?? []),
+      ...volumes.flatMap(({ type, source }) => (type === "image" && source) || []),
+    ];
+  });
+  const others = used.flatMap((wanted) => {
+    const found = builders
+      .filter(([key, { image, build }]) =>
+        [imageName(stack, key, image), ...(build?.tags ?? [])]
+          .map(withDefaultTag)
+          .includes(withDefaultTag(wanted)),
+      )
+      .map(([key]) => key);
+    return found.some((key) => keys.includes(key)) ? [] : found.slice(0, 1);
+  });
+  return [...new Set(others)];
+}
+
 /** Finds the build that produced the image with this name. */
 export function findBuiltImage(
   image: string,

@@ -10,7 +10,7 @@ import type { Context } from "../../../context.ts";
 import { buildDifferences } from "../../../environments/build-differences.ts";
 import { ENVIRONMENTS_FILE, environmentNamed } from "../../../environments/file.ts";
 import { loadEnvironment } from "../../../environments/load.ts";
-import { chooseImages, type Promotion } from "../../../environments/promotion.ts";
+import { checkOneRelease, chooseImages, type Promotion } from "../../../environments/promotion.ts";
 import type { StackEnvironment } from "../../../stack-environment.ts";
 import { contextOf } from "../environment.ts";
 import { ImageLookups, type ImageOptions, imageOnManager, tagForStack } from "../images.ts";
@@ -113,22 +113,17 @@ function checkBuilds(
   warn(`WARNING: ${problem}`);
 }
 
-/** Fetches an environment's services and commit. Throws if a failed or unfinished update may have left mixed versions. */
+/** Fetches an environment's services and commit. Throws if it may run mixed versions. */
 async function settledState({
   client,
   environment: { name, stack },
 }: Side): Promise<{ services: Service[]; commit: Commit | undefined }> {
-  const lastDeployment = async () => (await client.call("GET /creel/deployments", { query: { stack } }))[0];
-  const before = await lastDeployment();
+  const deployments = () => client.call("GET /creel/deployments", { query: { stack } });
+  const [before] = await deployments();
   const services = await findServices(client, stack, []);
-  const last = await lastDeployment();
+  const history = await deployments();
   if (services.length === 0) throw invalid(`${name} is not deployed: run creel up -e ${name} first`);
-  if (last?.State === "failed")
-    throw invalid(
-      `deployment ${last.Number} of ${name} has failed, so its services may be of different versions: deploy it again, or run creel stack rollback -e ${name}`,
-    );
-  if (last && (before?.State !== "completed" || before.Number !== last.Number))
-    throw invalid(`deployment ${last.Number} of ${name} is in progress: try again when it has finished`);
+  checkOneRelease(name, history, before);
   const unsettled = services.find(({ UpdateStatus }) =>
     /^(updating|rollback_started)$|paused$/.test(UpdateStatus?.State ?? ""),
   );
@@ -136,7 +131,7 @@ async function settledState({
     throw invalid(
       `the update of ${unsettled.Spec.Name} has not finished: see creel -e ${name} why ${unsettled.Spec.Name}`,
     );
-  return { services, commit: last?.Commit };
+  return { services, commit: history[0]?.Commit };
 }
 
 /** Whether a node or the registry has the image. */

@@ -12,6 +12,7 @@ import { diffDeployment } from "../changes.ts";
 import { lossesAtStart } from "../losses/check.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { avoidedLossWarnings, avoidLosses } from "../rollback/manual.ts";
+import { releaseOf } from "../rollback/skipped-services.ts";
 import { watchSites } from "../rollout/sites.ts";
 import { isDue, type Round, rejectionOf } from "../round.ts";
 import { leaveOutJobs } from "../running-jobs.ts";
@@ -127,7 +128,7 @@ function begin(round: Round): boolean {
   round.actions.push(write(values.map((value) => STACK_VALUES.put(value))));
   round.content = content;
   append(round.warnings, avoidedLossWarnings(starting));
-  Object.assign(deployment, scope, {
+  Object.assign(deployment, scope, releaseOf(view, starting, content), {
     content: record.id,
     changes,
     steps,
