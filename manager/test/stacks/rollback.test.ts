@@ -71,6 +71,30 @@ describe("an automatic rollback", () => {
     assert.deepEqual([specOf(sim, "report").task.container.image, sim.tasks("report")], ["report:1", []]);
   });
 
+  const SCHEDULE = { "creel.schedule": "* * * * *", "creel.schedule.overlap": "replace" };
+  const scheduled = { labels: { ...STACK, ...SCHEDULE } };
+  for (const [title, earlier, options] of [
+    ["a new job", [], scheduled],
+    ["a new job's containers", [], { container: { labels: SCHEDULE } }],
+    ["a job that had none", [service("report", "migrate:1", { job: true })], scheduled],
+  ] as const)
+    it(`removes the schedule of ${title}, until a deployment asks for it`, () => {
+      const report = service("report", "migrate:2", { job: true, ...options });
+      const sim = deployed([service("web", "web:1"), ...earlier]);
+      const runsWithinMinutes = (): boolean => {
+        const known = sim.tasks("report").map(({ id }) => id);
+        sim.run(150_000);
+        return sim.tasks("report").some(({ id }) => !known.includes(id));
+      };
+      const { undone, warnings } = sim.up([service("web", "broken:1"), report]);
+      assert.deepEqual([undone, runsWithinMinutes()], [true, false]);
+      assert.match(warnings.join(), /the new schedule of job s_report was removed/);
+      sim.up([service("web", "web:2")], { partial: true });
+      assert.equal(runsWithinMinutes(), false);
+      sim.up([service("web", "web:2"), report]);
+      assert.equal(runsWithinMinutes(), true);
+    });
+
   it("keeps a new protection, and says how to remove it", () => {
     const sim = deployed([site("web:1"), service("worker", "worker:1")]);
     const { error } = sim.up([site("web:2", ALLOW), service("worker", "broken:1")]);
@@ -167,6 +191,114 @@ describe("a manual rollback", () => {
     assert.match(sim.warnings.join(), /s_db is not rolled back.* --accept-loss data:v2:v1/);
     sim.up(undefined, { rollbackTo: 1, acceptLosses: ["data:v2:v1"] });
     assert.equal(sim.images("db"), "db:1");
+  });
+});
+
+describe("a rollback of a changed protection", () => {
+  const OTHER_AUTH = { "forward-auth": "http://auth2:9091/" };
+  const USERS = { "basic-auth": "users" };
+  const KEY = { "basic-auth": "key" };
+  const others = [service("auth", "auth:1"), service("auth2", "auth:1")];
+  const guards = (sim: Cluster) =>
+    Object.fromEntries(
+      Object.entries(specOf(sim, "web").labels)
+        .filter(([key]) => /^creel\.http\..*(allow|auth)/.test(key))
+        .map(([key, value]) => [key.slice("creel.http.".length), value]),
+    );
+  function withUsers(route: Record<string, string>): Cluster {
+    const sim = new Cluster();
+    sim.request("createSecret", { spec: { name: "users", labels: {} }, data: Buffer.from("u:old") });
+    assert.equal(sim.up([site("web:1", route), ...others]).error, "");
+    return sim;
+  }
+
+  for (const [title, before, after, loss] of [
+    ["another allow list", ALLOW, { allow: "203.0.113.7" }, "allow"],
+    ["a wider allow list", ALLOW, { allow: "10.0.0.0/9" }, "allow"],
+    ["another address family", { allow: "::a00:0/104" }, ALLOW, "allow"],
+    ["another secret", USERS, KEY, "auth"],
+    ["another method", USERS, AUTH, "auth"],
+    ["one of two methods", AUTH, { ...AUTH, ...USERS }, "auth"],
+    ["another authentication service", { ...AUTH, "forward-auth-headers": "X-User" }, OTHER_AUTH, "auth"],
+    ["a narrower allow list", { allow: "10.1.0.0/16,10.2.0.1" }, ALLOW, undefined],
+    ["the same addresses", ALLOW, { allow: "10.128.0.0/9,10.0.0.1/9" }, undefined],
+    ["an additional method", { ...AUTH, ...USERS }, USERS, undefined],
+  ] as const)
+    for (const isManual of [true, false])
+      it(`${loss ? "does not return" : "returns"} to ${title} ${isManual ? "manually" : "automatically"}`, () => {
+        const sim = withUsers(before);
+        const { error } = sim.up([site(isManual ? "web:2" : "broken:1", after), ...others], { key: "u:new" });
+        if (isManual) assert.equal(sim.up(undefined).error, "");
+        assert.deepEqual([sim.images("web"), guards(sim)], ["web:1", loss ? after : before]);
+        const name = /stack rollback s 1 --accept-loss (\S+)/.exec(error + sim.warnings.join(" "))?.[1];
+        assert.equal(name, loss && `open:a.test:${loss}`);
+        if (!name) return;
+        const { losses } = sim.up(undefined, { rollbackTo: 1, acceptLosses: [name] });
+        assert.deepEqual([guards(sim), losses.map((each) => each.name)], [before, [name]]);
+      });
+
+  it("replaces a method in the containers' labels", () => {
+    const release = (image: string, key: string, value: string) => [
+      site(image, {}, { container: { labels: { [`creel.http.${key}`]: value } } }),
+      ...others,
+    ];
+    const sim = withUsers({});
+    sim.up(release("web:1", "basic-auth", "users"));
+    sim.up(release("web:2", "forward-auth", AUTH["forward-auth"]));
+    assert.equal(sim.up(undefined).error, "");
+    const [route] = policyOf(specOf(sim, "web")).routes;
+    assert.deepEqual([sim.images("web"), route?.basicAuth, guards(sim)], ["web:1", "", AUTH]);
+  });
+
+  it("keeps each host's own list", () => {
+    const second = { "b.hosts": "b.test", "b.port": "80", "b.allow": "192.0.2.1" };
+    const today = { allow: "203.0.113.7", ...second };
+    const sim = deployed([site("web:1", { ...ALLOW, ...second })], [site("web:2", today)]);
+    assert.equal(sim.up(undefined).error, "");
+    assert.deepEqual(guards(sim), { allow: "203.0.113.7", "b.allow": "192.0.2.1" });
+  });
+
+  it("keeps the secret, also in its record", () => {
+    const sim = withUsers(USERS);
+    sim.up([site("web:2", KEY), ...others], { key: "u:new" });
+    const { content } = sim.up(undefined);
+    const { secrets } = contentOf(sim.view, content);
+    assert.deepEqual(
+      secrets.map(({ spec }) => spec.name),
+      ["s_key"],
+    );
+    assert.throws(() => sim.request("removeSecret", sim.view.secretByName("s_key")!.id), /s_web/);
+  });
+
+  it("leaves the old secret in place if the new one is refused", () => {
+    const sim = withUsers(USERS);
+    const { error } = sim.up([site("web:2", KEY), ...others], { key: "no users" });
+    assert.match(error, /is not USER:PASSWORD$/);
+    assert.deepEqual([sim.images("web"), guards(sim)], ["web:1", USERS]);
+  });
+
+  it("leaves the site closed if the other authentication service has failed", () => {
+    const sim = deployed([site("web:1", AUTH), service("auth", "auth:1")]);
+    const { error } = sim.up([site("web:1", OTHER_AUTH), service("auth2", "broken:1")], { prune: true });
+    assert.deepEqual(guards(sim), OTHER_AUTH);
+    assert.match(error, /creel stack rollback s 1 --accept-loss open:a.test:auth$/);
+    assert.equal(sim.up(undefined, { rollbackTo: 1, acceptLosses: ["open:a.test:auth"] }).error, "");
+    assert.deepEqual(guards(sim), AUTH);
+  });
+});
+
+describe("a rollback that cancels a change of a data mount", () => {
+  it("rolls the service back", () => {
+    const db = (n: number, source: string) => [
+      service("db", `db:${n}`, { container: { mounts: [{ type: "volume", source, target: "/data" }] } }),
+    ];
+    const sim = deployed(db(1, "s_v1"), db(2, "s_v1"));
+    sim.start(db(2, "s_v2"), { acceptLosses: ["data:v1:v2"] });
+    const source = () => specOf(sim, "db").task.container.mounts[0]?.source;
+    sim.runUntil(() => source() === "s_v2");
+    const { warnings } = sim.up(undefined, { rollbackTo: 1 });
+    assert.deepEqual([sim.images("db"), source()], ["db:1", "s_v1"]);
+    assert.doesNotMatch([...sim.warnings, ...warnings].join(), /not rolled back/);
   });
 });
 

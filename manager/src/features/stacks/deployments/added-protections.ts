@@ -1,4 +1,4 @@
-// A failed deployment is undone, except for the protections that it has added.
+// A failed deployment is undone, except for the protections that it has added or changed.
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
 import { runningStack } from "../losses/check.ts";
@@ -19,7 +19,8 @@ function withSpecs(stack: ComparedStack, specs: ServiceSpec[]): ComparedStack {
 /** The protections that undoing the deployment would remove. */
 export function addedProtections(round: Round): KeptProtections {
   const { view, deployment } = round;
-  const updated = updatedServices(round);
+  // A step is still due if the managers have refused its spec.
+  const updated = updatedServices(round).filter(({ step }) => step.state !== "due");
   // The updater may have rolled a service back already.
   const deployed = withSpecs(
     runningStack(view, deployment.stack),

@@ -6,6 +6,8 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { sectionLabels } from "@creel/shared/policy";
+import { hasSchedule } from "@creel/shared/schedule";
 import { specDifferences } from "@creel/shared/spec-differences";
 import { updateService } from "../../../control/services.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
@@ -14,6 +16,7 @@ import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob } from "../../../state/store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
+import { withLabels } from "../rollback/labels.ts";
 import { setState } from "../rollout/state.ts";
 import { type Round, rejectionOf } from "../round.ts";
 import { addedProtections } from "./added-protections.ts";
@@ -32,8 +35,26 @@ export function undo(round: Round): void {
   for (const step of undoSteps(round, round.deployment.steps)) setState(step, { state: "undone" }, round.now);
   const { specs } = addedProtections(round);
   for (const each of round.deployment.displaced) each.spec = specs.get(each.spec?.name ?? "") ?? each.spec;
+  removeNewSchedules(round);
   restoreValues(round);
   round.deployment.undone = true;
+}
+
+/** A job that had no schedule stays for inspection, but without one. The next deployment of the job adds it again. */
+function removeNewSchedules(round: Round): void {
+  const { view, deployment, warnings } = round;
+  const updated = updatedServices(round).map(({ step }) => step);
+  for (const step of deployment.steps.filter((each) => each.attempts > 0 && !updated.includes(each))) {
+    const job = view.serviceByName(step.service);
+    if (!job || !hasSchedule(job.spec) || isChangedManually(view, deployment, step.service)) continue;
+    const removed = Object.keys(sectionLabels(job.spec, "schedule")).map((name) => [name, undefined]);
+    const error = rollBackService(round, job, withLabels(job.spec, Object.fromEntries(removed)));
+    warnings.push(
+      error === undefined
+        ? `the new schedule of job ${step.service} was removed because the deployment failed`
+        : `WARNING: job ${step.service} keeps its new schedule: ${error}`,
+    );
+  }
 }
 
 /** Rolls back the updated services of these steps, and returns those steps. The note of another may say why it was not. */

@@ -54,6 +54,20 @@ export function runningStack(view: StoreView, name: string): ComparedStack {
   };
 }
 
+/** The stack that a rollback finds when it starts: it cancels the running deployment, which restores that one's mounts. */
+export function stackBeforeRollback(view: StoreView, name: string): ComparedStack {
+  const running = runningStack(view, name);
+  const restored = deploymentsOf(view, name)
+    .filter((each) => !hasEnded(each) && !each.immediate)
+    .flatMap(({ before }) => contentOf(view, before).services);
+  const services = running.services.map((each) => {
+    const { name, task } = each.spec;
+    const { mounts } = (restored.find(({ spec }) => spec.name === name) ?? each).spec.task.container;
+    return { ...each, spec: { ...each.spec, task: { ...task, container: { ...task.container, mounts } } } };
+  });
+  return { ...running, services };
+}
+
 /** The stack after a deployment has updated and removed its services. The others stay as they run. */
 export function wantedStack(
   running: ComparedStack,
@@ -92,7 +106,7 @@ export function judgeLosses(running: ComparedStack, wanted: ComparedStack, names
  * a rollback has its own question about them.
  */
 function rollbackLosses(running: ComparedStack, wanted: ComparedStack, names: string[]): Loss[] {
-  return withAccepted(findLosses(running, wanted), names)
+  return withAccepted(findLosses(running, wanted, "rollback"), names)
     .filter(({ kind, accepted }) => accepted || kind !== "value")
     .map((loss) => ({ ...loss, service: "" }));
 }
@@ -104,7 +118,7 @@ export function checkRequestedLosses(
   scope: Pick<Deployment, "untouched" | "remove">,
   content: StackContent,
 ): Pick<Deployment, "losses" | "acceptLosses"> {
-  const running = runningStack(view, request.stack);
+  const running = (request.content ? runningStack : stackBeforeRollback)(view, request.stack);
   if (!request.content) {
     const losses = rollbackLosses(running, wantedStack(running, scope, content), request.acceptLosses);
     if (!request.onlyListsLosses) refuseLosses(losses.map(toLoss));

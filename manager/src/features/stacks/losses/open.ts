@@ -1,4 +1,4 @@
-// The loss `open`: a protected page, or a database, would become reachable by anyone.
+// The loss `open`: a protected page, or a database, would become reachable by anyone. In a rollback: by anyone who is refused today.
 import { posix } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { DATABASE_PORTS } from "@creel/shared/databases";
@@ -7,6 +7,7 @@ import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { newLoss } from "@creel/shared/losses";
 import { ANY_HOST, type LabelledRoute, policyOf } from "@creel/shared/policy";
 import { type ComparedService, type ComparedStack, serviceNamed, shortName } from "./stack.ts";
+import { coversSubnets } from "./subnets.ts";
 
 type Route = LabelledRoute & { service: string };
 /** By `HOST/PATH`. */
@@ -18,7 +19,15 @@ interface Protection {
   /** The labels of a route that configure it. */
   keys: string[];
   isOn(route: LabelledRoute): boolean;
+  /** Whether `route` refuses everyone whom `guard` refuses. Both have the protection. */
+  isAsStrict(route: LabelledRoute, guard: LabelledRoute): boolean;
 }
+
+/** A compose file declares its protections, so it may replace one with another. A rollback may not. */
+export type ChangeKind = "deployment" | "rollback";
+
+/** Whether `route` is good enough for the pages that `guard` serves. */
+type Suffices = (route: LabelledRoute, guard: LabelledRoute) => boolean;
 
 const isEveryone = (subnet: string): boolean => subnet.endsWith("/0");
 
@@ -28,12 +37,17 @@ const PROTECTIONS: Protection[] = [
     noun: "authentication",
     keys: ["basic-auth", "forward-auth", "forward-auth-headers"],
     isOn: ({ basicAuth, rules }) => basicAuth !== "" || rules?.forwardAuth !== undefined,
+    // A request must pass both methods.
+    isAsStrict: (route, { basicAuth, rules }) =>
+      (basicAuth === "" || basicAuth === route.basicAuth) &&
+      (!rules?.forwardAuth || isDeepStrictEqual(rules.forwardAuth, route.rules?.forwardAuth)),
   },
   {
     name: "allow",
     noun: "allow list",
     keys: ["allow"],
     isOn: ({ allow }) => allow.length > 0 && !allow.some(isEveryone),
+    isAsStrict: (route, guard) => coversSubnets(guard.allow, route.allow),
   },
 ];
 
@@ -77,15 +91,19 @@ const rootOf = ({ stripPath, path }: Route): string => (stripPath ? "/" : path);
 const isBelow = (root: string, path: string): boolean => root === "/" || `${path}/`.startsWith(`${root}/`);
 
 /** The addresses at which other routes lead to the pages behind `guarded`, without its protection. */
-function detours(routes: Routes, guarded: Route, { isOn }: Protection): Address[] {
+function detours(routes: Routes, guarded: Route, suffices: Suffices): { address: Address; route: Route }[] {
   const pages = rootOf(guarded);
   return [...routes.values()].flatMap((route) => {
-    if (route.service !== guarded.service || !maySharePort(route.port, guarded.port) || isOn(route))
+    if (
+      route.service !== guarded.service ||
+      !maySharePort(route.port, guarded.port) ||
+      suffices(route, guarded)
+    )
       return [];
     if (!isBelow(rootOf(route), pages) && !isBelow(pages, rootOf(route))) return [];
     const inner = route.stripPath ? posix.join(route.path, pages).replace(/(?<=.)\/$/, "") : pages;
     const address = { host: route.host, path: isBelow(route.path, inner) ? inner : route.path };
-    return routeFor(routes, address) === route ? address : [];
+    return routeFor(routes, address) === route ? { address, route } : [];
   });
 }
 
@@ -93,41 +111,50 @@ function detours(routes: Routes, guarded: Route, { isOn }: Protection): Address[
 function openedAddresses(
   before: Routes,
   after: Routes,
-  protection: Protection,
+  { isOn, isAsStrict }: Protection,
+  kind: ChangeKind,
 ): { address: Address; guard: Route }[] {
-  const { isOn } = protection;
+  const suffices: Suffices = (route, guard) =>
+    !isOn(guard) || (isOn(route) && (kind === "deployment" || isAsStrict(route, guard)));
   const unprotected = [...before.values(), ...after.values()].flatMap((address) => {
     const [old, next] = [routeFor(before, address), routeFor(after, address)];
     // The pages of a removed service are gone, even if another service answers at their address.
     const isOpened =
-      old && next && isOn(old) && !isOn(next) && (next.service === old.service || next.id === address.id);
+      old && next && !suffices(next, old) && (next.service === old.service || next.id === address.id);
     return isOpened ? { address, guard: old } : [];
   });
   const guarded = [...before.values()].filter((route) => isOn(route) && route.redirect === "");
   const distinct = new Map(
     guarded.map((route) => [`${route.service} ${route.port} ${rootOf(route)}`, route]),
   );
-  const bypassing = [...distinct.values()].flatMap((route) => {
-    const known = detours(before, route, protection).map(({ path }) => path);
-    return detours(after, route, protection)
-      .filter(({ path }) => !known.some((open) => isBelow(open, path)))
-      .map((address) => ({ address, guard: route }));
+  const bypassing = [...distinct.values()].flatMap((guard) => {
+    const known = detours(before, guard, suffices);
+    return detours(after, guard, suffices)
+      .filter(
+        ({ address, route }) =>
+          !known.some((open) => isBelow(open.address.path, address.path) && suffices(route, open.route)),
+      )
+      .map(({ address }) => ({ address, guard }));
   });
-  return [...unprotected, ...bypassing];
+  // An address keeps its own protection, and not that of another route to its pages.
+  const ids = new Set(unprotected.map(({ address }) => address.host + address.path));
+  return [...unprotected, ...bypassing.filter(({ address }) => !ids.has(address.host + address.path))];
 }
 
-export function openedRoutes(running: ComparedStack, wanted: ComparedStack): OpenedRoute[] {
+export function openedRoutes(running: ComparedStack, wanted: ComparedStack, kind: ChangeKind): OpenedRoute[] {
   const [before, after] = [routesOf(running), routesOf(wanted)];
   if (isDeepStrictEqual(before, after)) return [];
   return PROTECTIONS.flatMap((protection) =>
-    openedAddresses(before, after, protection).flatMap(({ address, guard }) => {
+    openedAddresses(before, after, protection, kind).flatMap(({ address, guard }) => {
       const route = routeFor(after, address);
       if (!route) return [];
       const { service } = route;
       const shown = address.host + address.path.replace(/^\/$/, "");
       const loss = newLoss("open", [shown, protection.name], {
         service,
-        text: `${shown} would serve protected pages without their ${protection.noun}`,
+        text: protection.isOn(route)
+          ? `${shown} would return to its earlier ${protection.noun}, and let in visitors who are refused today`
+          : `${shown} would serve protected pages without their ${protection.noun}`,
         advice: `To keep it closed, add the ${protection.noun} to the labels of that route of ${service}`,
       });
       return { address, route, guard, keys: protection.keys, loss };

@@ -2,7 +2,7 @@
 import type { Deployment, Loss, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { appliedContent } from "../applied-content.ts";
-import { runningStack, wantedStack } from "../losses/check.ts";
+import { stackBeforeRollback, wantedStack } from "../losses/check.ts";
 import { dataLoss, lostMounts } from "../losses/data.ts";
 import { dependenciesOf } from "../round.ts";
 import { keepProtections } from "./protections.ts";
@@ -15,7 +15,7 @@ export function avoidLosses(
   scope: RollbackScope,
   content: StackContent,
 ): { content: StackContent } & Pick<Deployment, "untouched" | "remove" | "avoidedLosses"> {
-  const running = runningStack(view, scope.stack);
+  const running = stackBeforeRollback(view, scope.stack);
   const [untouched, remove] = [new Set(scope.untouched), new Set(scope.remove)];
   const wanted = () => wantedStack(running, { untouched: [...untouched], remove: [...remove] }, content);
   const avoided: Loss[] = [...scope.avoidedLosses];
@@ -33,7 +33,11 @@ export function avoidLosses(
   }
   // An earlier version of an authentication service may let every request pass.
   for (const name of keepProtections(running, wanted(), scope.acceptLosses).authServices) leave(name);
-  const { specs, losses, authServices } = keepProtections(running, wanted(), scope.acceptLosses);
+  const { specs, losses, authServices, secrets } = keepProtections(running, wanted(), scope.acceptLosses);
+  // The record takes these from the running release, so that a rollback to it is complete.
+  for (const { name } of applied.secrets.map(({ spec }) => spec))
+    if (secrets.includes(name) && !content.secrets.some(({ spec }) => spec.name === name))
+      untouched.add(`secret ${name}`);
   const skipped = authServices.map((name) => `, and ${name} is not rolled back`).join("");
   for (const loss of losses) avoided.push({ ...loss, advice: `The protection is kept${skipped}` });
   const services = content.services.map((each) => ({

@@ -1,4 +1,4 @@
-// A rollback keeps the protections that the earlier version lacks: authentication, allow lists and closed ports.
+// A rollback keeps the protections that the earlier version lacks, or has in a form that lets others in: authentication, allow lists and closed ports.
 import { isDeepStrictEqual } from "node:util";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -6,9 +6,10 @@ import { nameCandidates, type RouteGroup, routeGroupsOf, unusedRoutePrefix } fro
 import { withRequestedPorts } from "../../../state/store/mod.ts";
 import { type OpenedRoute, openedPorts, openedRoutes } from "../losses/open.ts";
 import { type ComparedStack, serviceNamed } from "../losses/stack.ts";
+import { withLabels } from "./labels.ts";
 
-/** A route's labels, without their prefix. */
-type Options = Record<string, string>;
+/** A route's labels, without their prefix. Undefined removes one. */
+type Options = Record<string, string | undefined>;
 
 export interface KeptProtections {
   /** The earlier specs with today's protections, by name. Only those that have needed one. */
@@ -17,6 +18,8 @@ export interface KeptProtections {
   losses: Loss[];
   /** The stack's other services that the kept routes call for forward authentication. */
   authServices: string[];
+  /** The names that the kept routes' secrets for basic authentication may have. */
+  secrets: string[];
 }
 
 /** Adds the protections of `running` to the specs of `earlier`, unless their loss is accepted. */
@@ -31,7 +34,7 @@ export function keepProtections(
     undeclaredPorts: each.spec.endpoint?.ports.map(({ targetPort }) => targetPort) ?? [],
   }));
   const isKept = ({ loss }: { loss: Loss }): boolean => !accepted.includes(loss.name);
-  const routes = openedRoutes(running, earlier).filter(isKept);
+  const routes = openedRoutes(running, earlier, "rollback").filter(isKept);
   const ports = openedPorts(running, { ...earlier, services }).filter(isKept);
   const specs = new Map<string, ServiceSpec>();
   for (const { spec } of services) {
@@ -48,8 +51,13 @@ export function keepProtections(
       url && caller && nameCandidates(caller.spec, url.service).find((name) => serviceNamed(running, name));
     return callee && callee !== loss.service ? callee : [];
   });
+  const secrets = routes.flatMap(({ guard, keys }) => {
+    const reader =
+      keys.includes("basic-auth") && guard.basicAuth !== "" && serviceNamed(running, guard.service);
+    return reader ? nameCandidates(reader.spec, guard.basicAuth) : [];
+  });
   const losses = new Map([...routes, ...ports].map(({ loss }) => [loss.name, loss]));
-  return { specs, losses: [...losses.values()], authServices: [...new Set(authServices)] };
+  return { specs, losses: [...losses.values()], authServices: [...new Set(authServices)], secrets };
 }
 
 /** Publishes these container ports as the running service does, if at all. */
@@ -65,9 +73,10 @@ const hasRoute = ({ routes }: RouteGroup, id: string): boolean => routes.some((r
 
 /** Protects exactly the opened addresses. One that needs other labels than the rest of its group gets a route of its own. */
 function withGuards(spec: ServiceSpec, opened: OpenedRoute[], running: ComparedStack): ServiceSpec {
-  const labels = { ...spec.labels };
+  let guarded = spec;
   const set = (prefix: string, options: Options): void => {
-    for (const [key, value] of Object.entries(options)) labels[prefix + key] = value;
+    const labels = Object.entries(options).map(([key, value]) => [prefix + key, value]);
+    guarded = withLabels(guarded, Object.fromEntries(labels));
   };
   const groups = routeGroupsOf(spec);
   for (const group of groups) {
@@ -82,7 +91,7 @@ function withGuards(spec: ServiceSpec, opened: OpenedRoute[], running: ComparedS
       );
       Object.assign(
         wanted.getOrInsert(host + path, { place: { hosts: host, paths: path }, guards: {} }).guards,
-        Object.fromEntries(Object.entries(source?.options ?? {}).filter(([key]) => keys.includes(key))),
+        Object.fromEntries(keys.map((key) => [key, source?.options[key]])),
       );
     }
     const all = [...wanted.values()];
@@ -92,7 +101,7 @@ function withGuards(spec: ServiceSpec, opened: OpenedRoute[], running: ComparedS
     const isUniform = existing.every(({ guards }) => isDeepStrictEqual(guards, first.guards));
     set(group.prefix, isUniform ? first.guards : { ...first.place, ...first.guards });
     for (const { place, guards } of all.slice(isUniform ? existing.length : 1))
-      set(unusedRoutePrefix({ ...spec, labels }, "kept"), { ...group.options, ...place, ...guards });
+      set(unusedRoutePrefix(guarded, "kept"), { ...group.options, ...place, ...guards });
   }
-  return { ...spec, labels };
+  return guarded;
 }
