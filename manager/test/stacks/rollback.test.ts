@@ -220,6 +220,8 @@ describe("a rollback of a changed protection", () => {
     ["another method", USERS, AUTH, "auth"],
     ["one of two methods", AUTH, { ...AUTH, ...USERS }, "auth"],
     ["another authentication service", { ...AUTH, "forward-auth-headers": "X-User" }, OTHER_AUTH, "auth"],
+    ["another policy of that service", AUTH, { "forward-auth": "http://auth:9091/?group=admin" }, "auth"],
+    ["another port of that service", AUTH, { "forward-auth": "http://auth:9092/" }, undefined],
     ["a narrower allow list", { allow: "10.1.0.0/16,10.2.0.1" }, ALLOW, undefined],
     ["the same addresses", ALLOW, { allow: "10.128.0.0/9,10.0.0.1/9" }, undefined],
     ["an additional method", { ...AUTH, ...USERS }, USERS, undefined],

@@ -31,6 +31,10 @@ type Suffices = (route: LabelledRoute, guard: LabelledRoute) => boolean;
 
 const isEveryone = (subnet: string): boolean => subnet.endsWith("/0");
 
+/** Who decides in forward authentication. A path or query may select a policy, but a port only says how to reach it. */
+const approverOf = ({ rules }: LabelledRoute): string =>
+  rules?.forwardAuth ? `${rules.forwardAuth.service} ${rules.forwardAuth.path}` : "";
+
 const PROTECTIONS: Protection[] = [
   {
     name: "auth",
@@ -38,9 +42,8 @@ const PROTECTIONS: Protection[] = [
     keys: ["basic-auth", "forward-auth", "forward-auth-headers"],
     isOn: ({ basicAuth, rules }) => basicAuth !== "" || rules?.forwardAuth !== undefined,
     // A request must pass both methods.
-    isAsStrict: (route, { basicAuth, rules }) =>
-      (basicAuth === "" || basicAuth === route.basicAuth) &&
-      (!rules?.forwardAuth || isDeepStrictEqual(rules.forwardAuth, route.rules?.forwardAuth)),
+    isAsStrict: (route, guard) =>
+      ["", route.basicAuth].includes(guard.basicAuth) && ["", approverOf(route)].includes(approverOf(guard)),
   },
   {
     name: "allow",
