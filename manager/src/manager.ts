@@ -1,5 +1,14 @@
 import type { Duplex } from "node:stream";
-import { CreelError, messageOf, type Plan, Semaphore, sleep, type Why, withTimeout } from "@creel/shared";
+import {
+  CreelError,
+  elapsed,
+  messageOf,
+  type Plan,
+  Semaphore,
+  sleep,
+  type Why,
+  withTimeout,
+} from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
@@ -40,6 +49,8 @@ import { Replica } from "./state/replica/replica.ts";
 import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./state/store/mod.ts";
 
 const RETIRE_RETRY_MS = 5_000;
+/** A time without a leader that is far longer than an election. Nodes may have failed in it unnoticed. */
+const OUTAGE_MS = 10_000;
 const TRANSFER_TIMEOUT_MS = 1_000;
 /** Every deployment begins with a plan, and CI may deploy all stacks at once. */
 const MAX_QUEUED_PLANS = 256;
@@ -101,6 +112,8 @@ export class Manager {
   /** Whether the cluster has had a leader since the start of this manager. */
   #hadLeader = false;
   #leadsAfterOutage = false;
+  /** Since when this manager has neither followed a leader nor led, in elapsed time. */
+  #leaderlessSince: number | undefined;
   #stopping: Promise<void> | undefined;
 
   /** For {@link startManager}. */
@@ -182,7 +195,8 @@ export class Manager {
     this.#unsubscribe = this.#raft.onStatus((status) => {
       this.#membershipReconciler.wake();
       this.monitor.raftChanged(status);
-      if (status.role !== "leader" && status.leader !== 0) this.#hadLeader = true;
+      if (status.leader === 0) this.#leaderlessSince ??= elapsed(this.#options.clock);
+      else if (status.role !== "leader") this.#noteLeader();
       if (status.removed) this.#close();
     });
     this.monitor.raftChanged(this.#raft.status());
@@ -404,6 +418,11 @@ export class Manager {
     }
   }
 
+  #noteLeader(): void {
+    this.#hadLeader = true;
+    this.#leaderlessSince = undefined;
+  }
+
   #setLeading(leading: boolean): void {
     this.#leadership?.abort();
     this.#setLeaderComponentsRunning(leading);
@@ -415,8 +434,10 @@ export class Manager {
   #setLeaderComponentsRunning(isRunning: boolean): void {
     if (isRunning) {
       this.#leadsAfterOutage = !this.#hadLeader;
-      this.#dispatcher.start(this.view(), this.#leadsAfterOutage);
-      this.#hadLeader = true;
+      const now = elapsed(this.#options.clock);
+      const hadLostQuorum = now - (this.#leaderlessSince ?? now) >= OUTAGE_MS;
+      this.#dispatcher.start(this.view(), this.#leadsAfterOutage || hadLostQuorum);
+      this.#noteLeader();
       this.#orchestrator.start();
       this.#membershipReconciler.start();
     } else {

@@ -263,6 +263,46 @@ describe("nothing is reported as healthy from state that may be out of date:", f
     assert.doesNotMatch((await run(cluster, "alice: creel service ps web")).output, /WARNING/);
   });
 
+  for (const role of ["leader", "follower"])
+    it(`status, ps and ls when the quorum returns to a ${role}, about a manager that stays down`, async () => {
+      using cluster = new Cluster(1, { managers: 3, workers: 0 });
+      await start(cluster);
+      const { world } = cluster;
+      const survivor = world.machines.find(
+        ({ manager }) => Boolean(manager?.leading) === (role === "leader"),
+      )!;
+      const [dead, back] = world.machines.filter((machine) => machine !== survivor);
+      for (const machine of [dead!, back!]) machine.kill();
+      await world.advance(20_000);
+      back!.start();
+      await world.advance(
+        60_000,
+        () => world.leader() !== undefined && survivor.connected && back!.connected,
+      );
+      await world.advance(1_000);
+      const output = async (command: string) =>
+        (await run(cluster, `${survivor.name}: creel ${command}`)).output;
+      assert.match(await output("status"), /web: 2 of 3 tasks running, 1 not reported yet/);
+      assert.match(await output("service ps web"), new RegExp(`no current report from ${dead!.name}:`));
+      assert.doesNotMatch(await output("service ls"), /3\/3/);
+    });
+
+  it("but an ordinary change of leader leaves the nodes ready", async () => {
+    using cluster = new Cluster(1, { managers: 3, workers: 1 });
+    await start(cluster);
+    const { world } = cluster;
+    const statuses = () =>
+      world
+        .view()
+        ?.nodes()
+        .map(({ status }) => status);
+    const before = statuses();
+    await run(cluster, "leader: power-off");
+    await world.advance(60_000, () => world.leader() !== undefined);
+    await world.advance(1_000);
+    assert.deepEqual(statuses(), before);
+  });
+
   it("status on a restarted manager, about a worker that has lost power meanwhile", async () => {
     using cluster = new Cluster(1, { managers: 1, workers: 1 });
     await start(cluster);

@@ -96,7 +96,8 @@ export function ServiceView({ name, tab }: { name: string; tab: string | undefin
       <Page title={name} parent="Services" subtitle="There is no such service. It may have been removed." />
     );
   const { ID, State, Running, Desired, Image } = service;
-  const subtitle = `${Running} of ${Desired} ${isJob(service) ? "completed" : "running"} · ${Image}`;
+  const running = State === "unknown" ? "known to be running" : "running";
+  const subtitle = `${Running} of ${Desired} ${isJob(service) ? "completed" : running} · ${Image}`;
   return (
     <Page
       title={name}

@@ -117,7 +117,7 @@ export class Dispatcher {
     return this.#presence.allConfirmed;
   }
 
-  /** Starts serving as the leader. `afterOutage`: the cluster had no leader before. */
+  /** Starts serving as the leader. `afterOutage`: the managers have restarted, or had lost quorum. */
   start(view: StoreView, afterOutage: boolean): void {
     this.#serving = true;
     this.#retained = undefined;

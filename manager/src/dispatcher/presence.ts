@@ -66,8 +66,8 @@ export class Presence {
   }
 
   /**
-   * Nodes that were ready get the grace period to connect. `afterOutage`: the cluster had no leader before, so the state of these
-   * nodes is unknown until they connect.
+   * Nodes that were ready get the grace period to connect. `afterOutage`: the managers have restarted or had lost quorum, so the
+   * state of these nodes is unknown until they connect.
    */
   start(view: StoreView, afterOutage: boolean): void {
     this.#isLeading = true;
@@ -76,7 +76,7 @@ export class Presence {
       this.#liveness.touch(node.id);
       if (!afterOutage) continue;
       this.#unconfirmed.add(node.id);
-      const status = this.#status(node.id, NodeState.NODE_STATE_UNKNOWN, "the managers have restarted");
+      const status = this.#status(node.id, NodeState.NODE_STATE_UNKNOWN, "the cluster had no leader");
       this.write(node.id, status).catch((error) =>
         this.#options.logger.warn(
           { node: node.id, error: messageOf(error) },
