@@ -1,5 +1,6 @@
 // Dashboard actions run in two steps: planning returns a preview and a version, and applying fails if that version is outdated.
 
+import { createHash } from "node:crypto";
 import type { Stored } from "@creel/shared/api/common";
 import type { Action, AppliedChange, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
@@ -8,6 +9,7 @@ import type { RestKey } from "@creel/shared/api/rest";
 import type { RestClient } from "@creel/shared/client/calls";
 import { CreelError, conflict, invalid } from "@creel/shared/errors";
 import { describeRollback } from "@creel/shared/rollback";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { Backend } from "./backend.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
 
@@ -74,27 +76,38 @@ export async function planAction({ client, author }: Backend, action: Action): P
   if (action.Kind === "cancel-drain") return { Text: "The node keeps its tasks.", Version: 0 };
   if (isBackupAction(action)) return await planBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
-    const Version = await lastDeployment(client, action.ID);
-    return {
-      Plan: await client.call("POST /creel/stacks/:name/rollback/plan", stackRollback(action, author)),
-      Version,
-    };
+    const state = await stackState(client, action.ID);
+    const Plan = await client.call("POST /creel/stacks/:name/rollback/plan", stackRollback(action, author));
+    return { Plan, Version: versionOf(state, Plan.Changes, Plan.Losses, Plan.Rollback) };
   }
   const { planned, version, differences } = await changeFor(client, action);
   const Plan = await client.call("POST /creel/plan", { body: { Requests: [planned] } });
-  if (action.Kind === "drain" && (await hasBalancer(client, action.ID)))
+  if (action.Kind !== "drain") return { Plan, Differences: differences, Version: version };
+  if (await hasBalancer(client, action.ID))
     Plan.Warnings.push(
       `Creel first waits ${BALANCER_WAIT_MS / 1000} s for the load balancer to detect that the node is not ready.`,
     );
-  return { Plan, Differences: differences, Version: version };
+  // which services it disturbs, and which of them cannot run elsewhere
+  const affected = Plan.Services.map(({ ID, Counts }) => `${ID} ${Boolean(Counts.wait)}`).sort();
+  return { Plan, Version: versionOf(version, affected) };
 }
 
-/** Applies a planned action. Fails if the object has changed since it was planned. */
-export async function applyAction({ client, author }: Backend, action: Action): Promise<AppliedChange> {
+/** The version of a plan that depends on more than one object. */
+function versionOf(...facts: unknown[]): number {
+  return createHash("sha256").update(JSON.stringify(facts)).digest().readUIntBE(0, 6);
+}
+
+async function requireSamePlan(backend: Backend, action: Action): Promise<void> {
+  if ((await planAction(backend, action)).Version !== action.Version) throw new CreelError("out_of_sequence");
+}
+
+/** Applies a planned action. Fails if its plan is outdated. */
+export async function applyAction(backend: Backend, action: Action): Promise<AppliedChange> {
+  const { client, author } = backend;
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
   if (isBackupAction(action)) return await startBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
-    if ((await lastDeployment(client, action.ID)) !== action.Version) throw new CreelError("out_of_sequence");
+    await requireSamePlan(backend, action);
     const { Warnings, Deployment } = await client.call(
       "POST /creel/stacks/:name/rollback",
       stackRollback(action, author),
@@ -112,9 +125,8 @@ export async function applyAction({ client, author }: Backend, action: Action): 
     return { Warnings: [] };
   }
   if (action.Kind !== "drain") return await send(client, action);
-  const node = await client.call("GET /nodes/:id", { params: { id: action.ID } });
-  if (node.Version.Index !== action.Version) throw new CreelError("out_of_sequence");
-  const started = await client.call("POST /creel/nodes/:id/drain", { params: { id: node.ID }, body: {} });
+  await requireSamePlan(backend, action);
+  const started = await client.call("POST /creel/nodes/:id/drain", { params: { id: action.ID }, body: {} });
   return { Warnings: [], Procedure: started.ID };
 }
 
@@ -140,9 +152,12 @@ const stackRollback = ({ ID: name, To, Values, AcceptLosses }: Action, author: s
   body: { To, Values, AcceptLosses, Author: author },
 });
 
-async function lastDeployment(client: RestClient, stack: string): Promise<number> {
+/** The stack's last deployment and its services' specs. Their versions would also change with their status. */
+async function stackState(client: RestClient, stack: string): Promise<unknown> {
   const [last] = await client.call("GET /creel/deployments", { query: { stack } });
-  return last?.Number ?? 0;
+  const filters = JSON.stringify({ label: [`${STACK_LABEL}=${stack}`] });
+  const services = await client.call("GET /services", { query: { filters } });
+  return [last?.Number, services.map(({ ID, Spec }) => JSON.stringify([ID, Spec])).sort()];
 }
 
 async function changeFor(client: RestClient, { Kind, ID: id, Replicas }: Action): Promise<Change> {

@@ -20,9 +20,10 @@ const NODE = { Role: "worker", Labels: { zone: "a" } };
 describe("a dashboard action", () => {
   let api: FakeApi;
   beforeEach(() => {
-    const plan = ({ body }: { body: object }) => ({ Warnings: [], ...body });
+    const plan = ({ body }: { body: object }) => ({ Warnings: [], Services: [], ...body });
     api = new FakeApi({
       "GET /services/:id": SERVICE,
+      "GET /services": [SERVICE],
       "GET /nodes/:id": { ID: "n1", Version: { Index: 6 }, Spec: NODE },
       "GET /creel/deployments": [{ Number: 7 }, { Number: 6 }],
       "GET /creel/operations": [{ ID: "3", Kind: "backup", Volumes: ["data"] }],
@@ -116,7 +117,20 @@ describe("a dashboard action", () => {
 
   const CHANGES: [action: object, route: string, answer: object][] = [
     [{ Kind: "rollback-stack", ID: "shop", To: 3 }, "GET /creel/deployments", [{ Number: 8 }]],
+    [
+      { Kind: "rollback-stack", ID: "shop", To: 3 },
+      "GET /services",
+      [{ ...SERVICE, Spec: specOf("web:2", "HOT=fix") }],
+    ],
+    ...[{ Changes: [{ Name: "db" }] }, { Rollback: { ChangedValues: ["KEY"] } }].map(
+      (change): [object, string, object] => [
+        { Kind: "rollback-stack", ID: "shop", To: 3 },
+        "POST /creel/stacks/:name/rollback/plan",
+        { Services: [], ...change },
+      ],
+    ),
     [{ Kind: "drain", ID: "n1" }, "GET /nodes/:id", { ID: "n1", Version: { Index: 9 } }],
+    [{ Kind: "drain", ID: "n1" }, "POST /creel/plan", { Services: [{ ID: "db", Counts: { wait: 1 } }] }],
     [{ Kind: "restart", ID: "s1" }, "GET /services/:id", { ...SERVICE, Version: { Index: 9 } }],
     [{ Kind: "run", ID: "s1" }, "GET /services/:id", { ...SERVICE, Version: { Index: 9 } }],
     [
@@ -126,12 +140,21 @@ describe("a dashboard action", () => {
     ],
   ];
   for (const [action, route, answer] of CHANGES)
-    it(`${JSON.stringify(action)} is refused if its plan is outdated`, async () => {
+    it(`${JSON.stringify(action)} is refused if its plan is outdated by ${route}`, async () => {
       const { Version } = await plan(action);
       api.answers[route] = answer;
       await assert.rejects(apply(action, Version), { code: "out_of_sequence" });
       assert.deepEqual(api.changes, []);
     });
+
+  it("on a stack is applied although the status of a service has changed", async () => {
+    const action = { Kind: "rollback-stack", ID: "shop", To: 3 };
+    const { Version } = await plan(action);
+    api.answers["GET /services"] = [
+      { ...SERVICE, Version: { Index: 9 }, UpdateStatus: { State: "completed" } },
+    ];
+    assert.equal((await apply(action, Version)).Deployment, 8);
+  });
 
   it("on a service sends the version of its plan, so that the leader refuses an outdated one", async () => {
     api.answers["POST /services/:id/update"] = { Warnings: ["no room"] };

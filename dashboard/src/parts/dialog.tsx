@@ -92,7 +92,7 @@ export function ActionDialog({ action: first, name, close }: ActionProps & { clo
       // Only an outdated plan is replaced. After another error the action may have been applied, and its plan works once.
       if (status !== 412) return setOutcome({ error: message });
       setOutcome({
-        error: `${name} has changed in the meantime, so nothing was done. This is the new plan.`,
+        error: "The plan was out of date, so nothing was done. Check the new plan above.",
       });
       setAttempt(attempt + 1);
     }

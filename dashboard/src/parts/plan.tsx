@@ -27,14 +27,13 @@ export function Plan({ plan: { Services, Fits, WithoutANode, Complete, Warnings 
       )}
       <p class="verdicts">
         <span class={`state ${Fits ? "good" : "bad"}`}>{Fits ? "All tasks fit" : "Not all tasks fit"}</span>
-        {Fits && (
-          <span class={`state ${losses.length === 0 ? "good" : "warn"}`}>
-            {losses.length === 0
-              ? "even if any one node fails"
-              : `but not without ${losses.slice(0, 3).join(" or ")}`}
-          </span>
-        )}
+        {Fits && losses.length === 0 && <span class="state good">even if any one node fails</span>}
       </p>
+      <Note>
+        {Fits &&
+          losses.length > 0 &&
+          `If ${losses.slice(0, 3).join(" or ")} fails, some tasks cannot run elsewhere.`}
+      </Note>
       <Note>{!Complete && "The plan is incomplete: the change takes longer than it can simulate."}</Note>
       {Warnings.map((warning) => (
         <Note key={warning}>{warning}</Note>

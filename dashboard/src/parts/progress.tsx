@@ -35,11 +35,11 @@ export function DrainProgress({ id, nodeId }: { id: string; nodeId: string }) {
       () => setRefusal(undefined),
       ({ message }: Error) => setRefusal(`The drain was not cancelled: ${message}`),
     );
-  const message =
-    drain?.State === "succeeded" ? "The node is drained, and its tasks move to the others." : drain?.Message;
+  const isDrained = drain?.State === "succeeded";
   return (
     <>
-      <Step state={drain?.State} message={message} />
+      <Step state={drain?.State} message={isDrained ? "The node is drained." : drain?.Message} />
+      {isDrained && <StoppedServices nodeId={nodeId} />}
       <Note>{refusal ?? error}</Note>
       <p class="verdicts">
         {drain?.State === "running" && drain.Step === "traffic" && (
@@ -49,6 +49,27 @@ export function DrainProgress({ id, nodeId }: { id: string; nodeId: string }) {
         )}
         <ResultLink to={href("nodes", nodeId)}>Show the node</ResultLink>
       </p>
+    </>
+  );
+}
+
+/** Names the services that cannot run because their volumes are on the drained node. */
+function StoppedServices({ nodeId }: { nodeId: string }) {
+  const { value, error } = useRead("GET /creel/volumes", {});
+  if (!value) return <Note>{error && `Its volumes cannot be listed: ${error}`}</Note>;
+  const held = value.filter(
+    ({ NodeID, Recorded, PerNode, Services }) =>
+      NodeID === nodeId && Recorded && !PerNode && Services.length > 0,
+  );
+  if (held.length === 0) return <p>Its tasks stop, and those that fit on other nodes start there.</p>;
+  return (
+    <>
+      {held.map(({ Name, Node, Services }) => (
+        <Note key={Name}>
+          {Services.join(", ")} cannot run, because volume {Name} is on {Node}. Activate the node, or run{" "}
+          <code>creel volume move {Name} NODE</code>.
+        </Note>
+      ))}
     </>
   );
 }

@@ -38,7 +38,7 @@ export function BackupChoice({ action: { ID, From, Snapshot }, choose }: BackupC
   );
 }
 
-export function RestoreSources({ plan: { Node, Volumes, Warnings } }: { plan: RestorePlan }) {
+export function RestoreSources({ plan: { Node, Volumes, Undo, Warnings } }: { plan: RestorePlan }) {
   return (
     <>
       {Volumes.map(({ Name, Snapshot, Time, ReplaysUntil }) => (
@@ -51,8 +51,7 @@ export function RestoreSources({ plan: { Node, Volumes, Warnings } }: { plan: Re
         </p>
       ))}
       <p>
-        The tasks restart on {Node}. To get replaced data back, run{" "}
-        <code>creel backup undo {Volumes[0]?.Name}</code>.
+        The tasks restart on {Node}. {Undo}
       </p>
       {Warnings.map((warning) => (
         <Note key={warning}>{withLocalTimes(warning)}</Note>

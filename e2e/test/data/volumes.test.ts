@@ -243,6 +243,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     const said = await ok("backup", "restore", "roams", "--node", "node1");
     assert.match(said, /creel backup undo roams\.replaced-\S+ brings that back/);
     await fails(/the former data is on node2; .*undo roams\.replaced-/, "backup", "undo", "roams");
+    await fails(/creel volume adopt roams node2/, "backup", "undo", "roams");
   });
 
   it("the backups of a global service's volumes name their nodes [long]", async () => {

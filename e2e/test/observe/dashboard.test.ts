@@ -252,7 +252,7 @@ describe("creel dashboard", () => {
     assert.equal((await tasks()).length, 2);
     await cli().ok("service", "update", "-d", "--label-add", "other=change", "shop_web");
     await press("Scale");
-    await shows("shop_web has changed in the meantime, so nothing was done");
+    await shows("The plan was out of date, so nothing was done");
     await confirm("Scale", ": 1 created, 2 kept");
     await shows("3 of 3 running");
     await press("Roll back shop_web");

@@ -9,6 +9,7 @@ import { isNewerThanRecoveredState } from "../../src/features/backups/plan/newer
 import { planVolume, requireNewest } from "../../src/features/backups/plan/planner.ts";
 import { describeRestore, requirePlanned } from "../../src/features/backups/plan/preview.ts";
 import { type RestoreRequest, restoreOf } from "../../src/features/backups/restore.ts";
+import { undoOf } from "../../src/features/backups/undo.ts";
 import { keptCopyRisks } from "../../src/features/kept-copies/report.ts";
 import { DataCluster, type Fields } from "../support/data-cluster.ts";
 
@@ -81,6 +82,16 @@ describe("a restore", () => {
     start();
     cluster.operation();
     assert.throws(start, { code: "out_of_sequence" });
+  });
+
+  it("advises an undo on the same node, and otherwise the adoption of the former volume", () => {
+    const advice = (request = {}) => String(describeRestore(cluster.view, operation(request)).Undo);
+    assert.match(advice(), /run creel backup undo data/);
+    const adoption = /kept copy.*creel volume adopt data host-n1/;
+    assert.match(advice({ Node: "n2" }), adoption);
+    assert.equal(advice({ To: "other" }), "undefined");
+    cluster.operation();
+    assert.throws(() => undoOf(cluster.view, "data"), adoption);
   });
 
   describe("while the latest backup is nearly empty", () => {

@@ -210,6 +210,8 @@ export interface RestorePlan {
     /** If WAL is replayed: how far it reaches so far. The restore also replays what is added until then. */
     ReplaysUntil?: string;
   }[];
+  /** How to get the former data back. Absent if no node of the cluster has it. */
+  Undo?: string | undefined;
   Warnings: string[];
   Version: number;
 }

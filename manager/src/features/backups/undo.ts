@@ -1,5 +1,6 @@
 import { conflict } from "@creel/shared";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { involvesVolume, operationsIn } from "../../state/locations/mod.ts";
 import type { StoreView } from "../../state/store/mod.ts";
 import { nodeName } from "../../state/task-texts.ts";
@@ -25,13 +26,13 @@ export function undoOf(view: StoreView, name: string): Operation {
     throw conflict(`${formatVolumeName(name)} has been brought back already`);
   const { toNodeId } = last;
   const replaced = last.volumes.filter((volume) => volume.kept !== "");
-  const [node, previousNode] = [nodeName(view, toNodeId), previousNodeName(view, last)];
+  const [node, advice] = [nodeName(view, toNodeId), formerDataAdvice(view, last)];
   const restore = `the last restore of ${formatVolumeName(name)}`;
-  const former = previousNode ? `: the former data is on ${previousNode}` : "";
+  const former = advice ? `: the ${advice}` : "";
   if (!replaced[0]) throw conflict(`${restore} has replaced nothing on ${node}${former}`);
-  if (previousNode && involvesVolume(last, name))
+  if (advice && involvesVolume(last, name))
     throw conflict(
-      `${restore} has replaced only an older copy on ${node}${former}; for that copy, run creel backup undo ${replaced[0].kept}`,
+      `${restore} has replaced only an older copy on ${node}${former}; for the older copy, run creel backup undo ${replaced[0].kept}`,
     );
   const volumes = replaced.map((volume) => ({ name: volume.name, take: volume.kept }));
   return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
@@ -40,6 +41,16 @@ export function undoOf(view: StoreView, name: string): Operation {
 /** The name of the node that had the data before a restore on another one, if it is still in the cluster. */
 export function previousNodeName(view: StoreView, { fromNodeId, toNodeId }: Operation): string | undefined {
   return fromNodeId !== toNodeId && view.node(fromNodeId) ? nodeName(view, fromNodeId) : undefined;
+}
+
+/** Where a restore on another node leaves the former data, which no undo brings back, and how to return to it. */
+export function formerDataAdvice(view: StoreView, restore: Operation): string | undefined {
+  const node = previousNodeName(view, restore);
+  if (!node) return undefined;
+  const names = restore.volumes.map(({ name }) => name);
+  if (names.some(isFolder)) return `former data is on ${node}; copy it from there once ${node} is up`;
+  const commands = names.map((name) => `creel volume adopt ${name} ${node}`).join(" and ");
+  return `former data is on ${node}; it stays there as a kept copy. To return to it once ${node} is up, scale the service to 0, run ${commands}, and scale it up again`;
 }
 
 /** The data retained by the restore preceding the one that `undo` reverts, unless it has been reinstated. */

@@ -8,6 +8,7 @@ import { involvesVolume, operationsIn } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { nodeName } from "../../../state/task-texts.ts";
 import { restoreWarning } from "../nearly-empty.ts";
+import { formerDataAdvice } from "../undo.ts";
 
 export function describeRestore(view: StoreView, restore: Operation): RestorePlan {
   const { volumes, toNodeId } = restore;
@@ -19,11 +20,19 @@ export function describeRestore(view: StoreView, restore: Operation): RestorePla
       Time: timeText(snapshot?.time ?? 0),
       ...(replay && { ReplaysUntil: timeText(replay.until) }),
     })),
+    Undo: undoAdvice(view, restore),
     Warnings: volumes.flatMap(
       ({ snapshot, replay }) => (snapshot && restoreWarning(view, snapshot)) || replay?.note || [],
     ),
     Version: versionOf(view, restore),
   };
+}
+
+function undoAdvice(view: StoreView, restore: Operation): string | undefined {
+  if (restore.fromNodeId === restore.toNodeId)
+    return `To get replaced data back, run creel backup undo ${restore.volumes[0]?.name}.`;
+  const advice = formerDataAdvice(view, restore);
+  return advice && `The ${advice}.`;
 }
 
 /** Returns the restore, unless it differs from the plan that had this version. */
