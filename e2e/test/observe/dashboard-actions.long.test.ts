@@ -186,7 +186,25 @@ describe("the dashboard's restores", function () {
     await begin("site_data");
     await shows("site_data gets the standby copy");
     await choose(/ 7 B /);
+    await shows("creel volume adopt site_data node2");
     await complete("Restore", "site_data gets backup");
     assert.equal(await site.sh("app", "cat /data/row"), "backup");
+
+    await lab.restart("node2");
+    await until(
+      "node2 is up",
+      async () => /node2 +Ready/.test(await shop.creel("node", "ls")),
+      WAIT_MS,
+      1_000,
+    );
+    await shop.creel("service", "scale", "site_app=0");
+    await shop.creel("volume", "adopt", "site_data", "node2");
+    await shop.creel("service", "scale", "site_app=1");
+    assert.equal(await site.sh("app", "cat /data/row"), "standby");
+
+    await view("nodes/node2");
+    await press("Drain node2");
+    await press("Drain anyway");
+    await shows(/site_app cannot run, because volume site_data is on node2.*creel volume move site_data/);
   });
 });
