@@ -140,9 +140,17 @@ export class ImageChoice {
     );
   }
 
+  /** The services that run an image of this tag. One whose file names a digest has chosen that only for itself. */
   #deployedWith(tag: string): CurrentService[] {
+    const { name, stack } = this.#request;
+    const byDigest = Object.entries(stack.model.services)
+      .filter(([, service]) => digestOf(service?.image ?? ""))
+      .map(([key]) => clusterName(name, key));
     return this.#cluster.objects.services.filter(
-      ({ Spec }) => !factsIn(Spec.Labels).runOf && this.#lookups.deployedImage(Spec.Name, tag),
+      ({ Spec }) =>
+        !factsIn(Spec.Labels).runOf &&
+        !byDigest.includes(Spec.Name) &&
+        this.#lookups.deployedImage(Spec.Name, tag),
     );
   }
 
