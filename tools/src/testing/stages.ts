@@ -117,7 +117,7 @@ function simulations(tier: Tier): Stage[] {
   // About one failover seed in seven loses a node for long enough. With 40 seeds, a product change is unlikely to
   // leave none that does.
   const [commands, releases, failovers, snapshots, histories] =
-    tier === "long" ? ["200", "100", "100", "500", "500"] : ["6", "3", "40", "12", "5"];
+    tier === "long" ? ["200", "100", "100", "500", "500"] : ["6", "3", "40", "12", "12"];
   return [
     { name: "simulation", area: "sim", rest: true, command: node("sim/src/main.ts", "--seeds", commands) },
     {
