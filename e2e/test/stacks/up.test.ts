@@ -105,7 +105,7 @@ describe("creel up", () => {
     assert.ok(Number((await visit()).split(" ").at(-1)) > seen.length, "no note is lost");
     assert.match(
       await notes.ok("stack", "history"),
-      /\n4 +completed .* rollback to 1, app \(image\).*\n3 +failed .*\n2 +completed .*\n1 +completed/,
+      /\n4 +completed .* rollback to 1, migrate \(skipped\), app \(image\).*\n3 +failed .*\n2 +completed .*\n1 +completed/,
     );
 
     assert.match(
