@@ -35,9 +35,16 @@ if (process.env.GRPC) {
   const same = (bytes: Buffer) => bytes;
   const grpc = new Server();
   type Call = import("@grpc/grpc-js").ServerDuplexStream<Buffer, Buffer>;
+  // ends when its client does, unless the last message was "stay"
   const echo = (call: Call) => {
-    call.on("data", (message) => call.write(message));
-    call.on("end", () => call.emit("error", { code: status.NOT_FOUND, details: "from the trailers" }));
+    let stays = false;
+    call.on("data", (message: Buffer) => {
+      stays = String(message) === "stay";
+      call.write(message);
+    });
+    call.on("end", () => {
+      if (!stays) call.emit("error", { code: status.NOT_FOUND, details: "from the trailers" });
+    });
   };
   grpc.register("/test.Echo/Echo", echo, same, same, "bidi");
   // ends with the status in GRPC_STATUS or else in the request: "13" in the headers, and "13 late" in trailers after them

@@ -248,7 +248,8 @@ describe("routes", () => {
         for (const code of [status.OK, status.NOT_FOUND, status.INTERNAL])
           assert.equal(await visitor.call(code, place), code);
       const cancelled = visitor.echo().on("error", () => {});
-      cancelled.write(Buffer.from("one"));
+      // Node.js ends a stream before it resets it, and an answer to that end could arrive first.
+      cancelled.write(Buffer.from("stay"));
       await once(cancelled, "data");
       cancelled.cancel();
       await eventually("the calls are logged", async () => {
