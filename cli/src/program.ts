@@ -1,7 +1,9 @@
 import { VERSION } from "@creel/shared/version";
 import { type Command, Option, type OutputConfiguration } from "commander";
 import { type Bind, fullName, loadCommand, loadLater, subcommand } from "./command.ts";
-import { type CommandEntry, type CommandGroup, groups, topLevelCommands } from "./command-tree.ts";
+import type { CommandEntry, CommandGroup } from "./command-tree/entry.ts";
+import { groups } from "./command-tree/groups.ts";
+import { topLevelCommands } from "./command-tree/top-level.ts";
 import type { makeContext } from "./context.ts";
 import { applyConventions } from "./conventions/options.ts";
 import { enableDebugging } from "./debug.ts";

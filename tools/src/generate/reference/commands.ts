@@ -242,7 +242,7 @@ export async function commandsPage(): Promise<string> {
       ...(details.get(command) ?? []),
     ];
   };
-  return page("Commands", "cli/src/command-tree.ts", [
+  return page("Commands", "cli/src/command-tree/", [
     INTRODUCTION,
     ...indexBlocks(program, originals),
     "## Options before the command",

@@ -1,0 +1,66 @@
+import {
+  alertGroup,
+  clusterGroup,
+  contextGroup,
+  dashboardGroup,
+  labGroup,
+  nodeGroup,
+  swarmGroup,
+  userGroup,
+  whyGroup,
+} from "./cluster.ts";
+import {
+  builderGroup,
+  containerGroup,
+  imageGroup,
+  networkGroup,
+  pluginGroup,
+  systemGroup,
+} from "./containers.ts";
+import { backupGroup, failoverGroup, operationGroup, volumeGroup } from "./data.ts";
+import type { CommandGroup } from "./entry.ts";
+import {
+  composeGroup,
+  configGroup,
+  envGroup,
+  jobGroup,
+  planGroup,
+  previewGroup,
+  routeGroup,
+  secretGroup,
+  serviceGroup,
+  stackGroup,
+} from "./stacks.ts";
+
+/** Management commands, by the kind of object. */
+export const groups: CommandGroup[] = [
+  alertGroup,
+  backupGroup,
+  builderGroup,
+  clusterGroup,
+  composeGroup,
+  configGroup,
+  containerGroup,
+  contextGroup,
+  envGroup,
+  failoverGroup,
+  imageGroup,
+  jobGroup,
+  labGroup,
+  networkGroup,
+  nodeGroup,
+  operationGroup,
+  planGroup,
+  pluginGroup,
+  previewGroup,
+  routeGroup,
+  secretGroup,
+  serviceGroup,
+  stackGroup,
+  swarmGroup,
+  systemGroup,
+  dashboardGroup,
+  userGroup,
+  whyGroup,
+  volumeGroup,
+];
