@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import { CreelError, createLogger, systemClock } from "@creel/shared";
+import { CreelError, systemClock } from "@creel/shared";
 import {
   type DeepPartial,
   NodeDescription,
@@ -10,6 +10,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate, TASK_LABEL } from "@creel/shared/task-template";
+import { pino } from "pino";
 import { hasCostlyTemplates } from "../src/tasks/expansion.ts";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
 import { containerSpec, GATEWAY_BRIDGE } from "../src/tasks/spec.ts";
@@ -35,10 +36,11 @@ function task(fields: DeepPartial<Task> = {}): Task {
 
 function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs(), on = node) {
   const reports: TaskStatus[] = [];
+  const logged: object[] = [];
   const tasks = new Tasks({
     engine,
     clock: systemClock,
-    logger: createLogger("fatal"),
+    logger: pino({ level: "warn" }, { write: (line) => logged.push(JSON.parse(line)) }),
     context: (each) => ({ task: each, nodeId: "n1", node: on }),
     networks: NETWORKS,
     secretsAndConfigs: values,
@@ -49,7 +51,7 @@ function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs(),
   engine.watchContainers((id) => tasks.onContainerChange(id));
   const reached = (state: TaskState) =>
     until(`state ${state}`, () => reports.find((each) => each.state === state));
-  return { engine, reports, tasks, reached };
+  return { engine, reports, logged, tasks, reached };
 }
 
 describe("a task that restarts an earlier task's container", () => {
@@ -215,7 +217,7 @@ describe("tasks", () => {
 
   for (const endsWithHook of [false, true])
     it(`${endsWithHook ? "ignores a failed pre_stop if the container exited with it" : "reports a failed pre_stop in its final status"}`, async () => {
-      const { engine, tasks, reached } = setUp();
+      const { engine, tasks, reached, logged } = setUp();
       tasks.set(task(withHooks("prepare", "false")));
       const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
       if (endsWithHook)
@@ -226,7 +228,23 @@ describe("tasks", () => {
       tasks.set(task({ ...withHooks("prepare", "false"), desiredState: TaskState.TASK_STATE_SHUTDOWN }));
       const { err } = await reached(TaskState.TASK_STATE_SHUTDOWN);
       assert.equal(err, endsWithHook ? "" : "pre_stop exited with code 1: last");
+      const error = `exited with code ${endsWithHook ? 137 : 1}`;
+      assert.partialDeepStrictEqual(logged, [{ code: "TASK_ERROR_HOOK_FAILED", error }]);
     });
+
+  it("logs the cause of an unexpected failure, without the values of its spec", async () => {
+    const { engine, tasks, reached, logged } = setUp();
+    engine.inspectContainer = async (id) => ({
+      ...engine.records.get(id)!,
+      get state(): never {
+        throw new CreelError("conflict", { message: "no field in hunter2 or x-y-z" });
+      },
+    });
+    const env = ["URL=postgres://app:hunter2@db", "PIN=x-y-z"];
+    tasks.set(task({ spec: { container: { image: "app:1", env } } }));
+    await reached(TaskState.TASK_STATE_FAILED);
+    assert.partialDeepStrictEqual(logged, [{ code: "conflict", error: "no field in <hidden> or <hidden>" }]);
+  });
 
   it("fails without reaching running if post_start fails", async () => {
     const { tasks, reached, reports } = setUp();

@@ -2,6 +2,7 @@
 
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import { createRedactor } from "@creel/shared/kinds/stack-env";
 
 export interface Exit {
   exitCode: number;
@@ -17,6 +18,16 @@ export interface TaskFailure {
 /** What a node logs of a failure: its code. The text may quote values of `creel env`, which only the leader can redact. */
 export function loggedFailure({ code }: TaskFailure): string | undefined {
   return Object.entries(TaskError).find(([, value]) => value === code)?.[0];
+}
+
+/** An error's message for a node's log. Any text in the task's spec, or a part of one, may be a value of `creel env`. */
+export function redactedFor({ spec }: Task, message: string): string {
+  const textsIn = (value: unknown): string[] => {
+    if (typeof value === "object" && value !== null) return Object.values(value).flatMap(textsIn);
+    if (typeof value !== "string") return [];
+    return [value, value.slice(value.indexOf("=") + 1), ...value.split(/[\s=:/@,;&?"']+/)];
+  };
+  return createRedactor(textsIn(spec))(message);
 }
 
 /** The container was removed outside the worker. */

@@ -6,7 +6,7 @@ import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
-import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
+import { type HookFailure, POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
 import type { ListenerWatch } from "./listeners.ts";
 import { joinedContainers } from "./neighbours.ts";
 import {
@@ -15,6 +15,8 @@ import {
   failedExit,
   interrupted,
   isOomExit,
+  loggedFailure,
+  redactedFor,
   type TaskFailure,
   type TaskOutcome,
 } from "./outcomes.ts";
@@ -197,12 +199,12 @@ export class Supervision {
     if (this.#postStart === "running") return false;
     this.#postStart = "running";
     void runHooks(this.#env, this.#containerId, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
-      if (failure === "") this.#postStart = "done";
+      if (!failure) this.#postStart = "done";
       // a hook that died with its container does not count as failed
       else if ((await this.#inspect())?.state?.status === "running")
         this.#stopping ??= this.#stop({
           code: TaskError.TASK_ERROR_HOOK_FAILED,
-          text: `post_start ${failure}`,
+          text: `post_start ${failure.text}`,
         });
       this.#runner.changed();
     });
@@ -237,17 +239,18 @@ export class Supervision {
     if (drained) await drained;
     const hooks = this.#runner.task().spec?.container?.runOptions?.preStop ?? [];
     const failure = hooks.length > 0 && (await runHooks(this.#env, this.#containerId, hooks, grace() * 1000));
-    if (failure) await this.#recordPreStopFailure(`pre_stop ${failure}`);
+    if (failure) await this.#recordPreStopFailure(failure);
     await this.#runner.stopContainer(grace());
   }
 
   /** A hook that shuts the server down is killed with the container, and has not failed. */
-  async #recordPreStopFailure(text: string): Promise<void> {
-    this.#runner.log("warn", {}, "a pre_stop hook has failed");
+  async #recordPreStopFailure({ reason, text }: HookFailure): Promise<void> {
+    const failure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text: `pre_stop ${text}` };
+    const cause = { code: loggedFailure(failure), error: redactedFor(this.#runner.task(), reason) };
+    this.#runner.log("warn", cause, "a pre_stop hook has failed");
     await sleep(this.#env.clock, HOOK_EXIT_MS);
     const container = await this.#inspect();
-    if (container?.state?.status === "running")
-      this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
+    if (container?.state?.status === "running") this.#preStopFailure = failure;
   }
 
   /** Undefined if the container no longer exists. */

@@ -20,6 +20,7 @@ import {
   failed,
   interrupted,
   loggedFailure,
+  redactedFor,
   stoppedBeforeStep,
   type TaskFailure,
   type TaskOutcome,
@@ -165,7 +166,9 @@ export class TaskRunner {
       this.#state > TaskState.TASK_STATE_RUNNING
         ? undefined
         : await this.#runToEnd(existing).catch((error: unknown) => {
-            this.#log("error", {}, "a task failed unexpectedly");
+            const code = isCreelError(error) ? error.code : "internal";
+            const cause = { code, error: redactedFor(this.#task, messageOf(error)) };
+            this.#log("error", cause, "a task failed unexpectedly");
             return failed("failed", { code: TaskError.TASK_ERROR_INTERNAL, text: messageOf(error) });
           });
     this.#ending = true;
