@@ -14,6 +14,7 @@ interface Keys {
   volumes?: string[];
   env?: string[];
   args?: string[];
+  dir?: string;
   /** By key: the unset variable. */
   unset?: Record<string, string>;
   /** Without `creel.`. */
@@ -29,7 +30,7 @@ type Services = Record<string, Keys>;
 function servicesOf(services: Services): StackService[] {
   return Object.entries(services).map(([key, keys]) => {
     const { image = "app:1", volumes = [], env = [], args = [], unset = {}, labels = {} } = keys;
-    const { ports = [], declaredPorts = [], hostIp = "" } = keys;
+    const { ports = [], declaredPorts = [], hostIp = "", dir = "" } = keys;
     const mounts = volumes.map((text) => {
       const [source = "", target = "", mode] = text.split(":");
       return { type: source.startsWith("/") ? "bind" : "volume", source, target, readOnly: mode === "ro" };
@@ -40,7 +41,7 @@ function servicesOf(services: Services): StackService[] {
         name: `s_${key}`,
         labels: { "com.docker.stack.namespace": "s", ...Object.fromEntries(own) },
         mode: { $case: "replicated", value: { replicas: 1 } },
-        task: { container: { image, mounts, env, args } },
+        task: { container: { image, mounts, env, args, dir } },
         endpoint: {
           ports: [...ports, ...declaredPorts].map((targetPort) => ({ protocol: "tcp", targetPort, hostIp })),
         },
@@ -63,6 +64,7 @@ const site = (labels: Record<string, string>, more: Keys = {}): Services => {
   const all = Object.entries({ hosts: "a.test", port: "80", ...labels });
   return web({ labels: Object.fromEntries(all.map(([name, value]) => [`http.${name}`, value])), ...more });
 };
+const MOVED = "data:a@/data:a@/srv/files";
 const AUTH = { "basic-auth": "users" };
 const ADMIN = { "admin.hosts": "a.test", "admin.paths": "/admin", "admin.basic-auth": "users" };
 const KEY = { "environment.KEY": "KEY" };
@@ -102,16 +104,55 @@ const CHANGES: [string, Services, Services, string][] = [
     web({ volumes: ["s_a:/srv"] }),
     "data:a@/data:a@/srv",
   ],
+  ["another target with an unrelated variable", db("s_a:/data"), moved({ env: ["A=1"] }), MOVED],
   [
-    "another target with an unrelated variable",
+    "another target with a word that ends like it",
     db("s_a:/data"),
-    moved({ env: ["A=1"] }),
-    "data:a@/data:a@/srv/files",
+    moved({ env: ["A=profiles", "B=files"] }),
+    MOVED,
   ],
-  ["another target with another image", db("s_a:/data"), moved({ image: "app:2" }), ""],
+  [
+    "another target with a similar path",
+    db("s_a:/data"),
+    moved({ env: ["A=/srv/files2", "B=/x/srv/files", "C=http://srv/files"] }),
+    MOVED,
+  ],
+  ["another target with another image", db("s_a:/data"), moved({ image: "app:2" }), MOVED],
+  ["another target with another working directory", db("s_a:/data"), moved({ dir: "/srv" }), MOVED],
+  [
+    "a target that follows the working directory",
+    { db: { volumes: ["s_a:/app/files"], dir: "/app" } },
+    moved({ dir: "/srv" }),
+    "",
+  ],
   ["another target with a variable", db("s_a:/data"), moved({ env: ["PGDATA=/srv/files/18"] }), ""],
-  ["another target with a relative argument", db("s_a:/data"), moved({ args: ["--dir=files"] }), ""],
+  ["another target with a URL", db("s_a:/data"), moved({ env: ["DB=sqlite:////srv/files/db?mode=rw"] }), ""],
+  ["another target with a script", db("s_a:/data"), moved({ args: ["exec app -d '/srv/files'; exit"] }), ""],
+  [
+    "another target with a relative argument",
+    db("s_a:/data"),
+    moved({ args: ["--dir=files"], dir: "/srv" }),
+    "",
+  ],
+  [
+    "the parent of the target with a variable for the old one",
+    db("s_a:/srv/files/pg"),
+    moved({ env: ["PGDATA=/srv/files/pg"] }),
+    "data:a@/srv/files/pg:a@/srv/files",
+  ],
   ["the default target again", moved({ env: ["PGDATA=/srv/files/18"] }), db("s_a:/data"), ""],
+  [
+    "another target with a variable for a third path",
+    { db: { volumes: ["s_a:/data"], env: ["D=/data"] } },
+    moved({ env: ["D=/srv/file"] }),
+    MOVED,
+  ],
+  [
+    "the upgrade to PostgreSQL 18",
+    { db: { image: "postgres:17", volumes: ["s_data:/var/lib/postgresql/data"] } },
+    { db: { image: "postgres:18", volumes: ["s_data18:/var/lib/postgresql"] } },
+    "data:data:data18",
+  ],
   ["one of two targets dropped", db("s_a:/data", "s_a:/srv"), db("s_a:/srv"), ""],
   ["a wider mount with the data in its place", db("/srv/x/db:/app/db"), db("/srv/x:/app"), ""],
   ["a renamed service with its volume", db("s_a:/data"), web({ volumes: ["s_a:/data"] }), ""],
@@ -196,6 +237,19 @@ const CHANGES: [string, Services, Services, string][] = [
     site({ allow: "10.0.0.0/8" }),
     site({ allow: "10.0.0.0/8,0.0.0.0/0" }),
     "open:a.test:allow",
+  ],
+  [
+    "an allow list whose subnets add up to everyone",
+    site({ allow: "10.0.0.0/8" }),
+    site({ allow: "0.0.0.0/1,128.0.0.0/1" }),
+    "open:a.test:allow",
+  ],
+  ["the same in IPv6", site({ allow: "10.0.0.0/8" }), site({ allow: "8000::/1,::/1" }), "open:a.test:allow"],
+  [
+    "an allow list with half of all addresses",
+    site({ allow: "10.0.0.0/8" }),
+    site({ allow: "0.0.0.0/1" }),
+    "",
   ],
   ["a removed allow list that admitted everyone", site({ allow: "0.0.0.0/0,::/0" }), site({}), ""],
   ["a removed route for protected pages", site(ADMIN), site({}), "open:a.test/admin:auth"],

@@ -1,6 +1,5 @@
 // The loss `data`: a service would run without the data that it has.
 import { posix } from "node:path";
-import { isDeepStrictEqual } from "node:util";
 import { isWithin } from "@creel/shared/data-files";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -70,24 +69,38 @@ function misplacedMount(data: Mount, old: ComparedService, next: ComparedService
     mountsOf(old.spec).some((each) => targetOf(each) === targetOf(mount) && reaches(each, data));
   const [moved] = reaching;
   if (!moved || reaching.some(isInPlace)) return undefined;
-  const hasOtherProgram =
-    (["image", "dir"] as const).some(
-      (key) => old.spec.task.container[key] !== next.spec.task.container[key],
-    ) ||
-    (old.files && next.files && !isDeepStrictEqual(old.files, next.files));
-  const isToldSo = pointsTo(next.spec, old.spec, moved) || pointsTo(old.spec, next.spec, data);
-  return hasOtherProgram || isToldSo ? undefined : moved;
+  return followsMove(old.spec, next.spec, targetOf(data), targetOf(moved)) ? undefined : moved;
 }
 
-/** Whether a setting of `spec` that `other` lacks has the mount's path, or ends in its last part, as a relative path does. */
-function pointsTo(spec: ServiceSpec, other: ServiceSpec, mount: Mount): boolean {
+/**
+ * Whether the specs show that the program looks at `to` in place of `from`. Another image or config is no such evidence: its
+ * paths are unknown.
+ */
+function followsMove(old: ServiceSpec, next: ServiceSpec, from: string, to: string): boolean {
+  const [oldDir, nextDir] = [old.task.container.dir, next.task.container.dir];
+  if (oldDir && nextDir && isWithin(oldDir, from) && posix.join(nextDir, posix.relative(oldDir, from)) === to)
+    return true;
+  // If one target contains the other, a path belongs to the inner one.
+  const pointsTo = (paths: string[], target: string, other: string): boolean =>
+    paths.some((path) => isWithin(target, path) && !(isWithin(target, other) && isWithin(other, path)));
+  const [added, removed] = [ownWords(next, old), ownWords(old, next)];
+  if (pointsTo(pathsIn(added, nextDir), to, from)) return true;
+  // The reverse of such a change returns to the program's default.
+  return !added.some(posix.isAbsolute) && pointsTo(pathsIn(removed, oldDir), from, to);
+}
+
+/** The words in the variables and arguments of `spec` that `other` lacks. Of `sqlite:///PATH`, the path is a word. */
+function ownWords(spec: ServiceSpec, other: ServiceSpec): string[] {
   const settingsOf = ({ task: { container } }: ServiceSpec): string[] =>
     [container.env, container.command, container.args].flat();
-  const path = targetOf(mount);
-  return settingsOf(spec)
-    .filter((text) => !settingsOf(other).includes(text))
-    .some((text) => text.includes(path) || text.endsWith(posix.basename(path)));
+  return [...new Set(settingsOf(spec)).difference(new Set(settingsOf(other)))]
+    .flatMap((text) => text.split(/:\/\/|[\s=:,;?&|<>()"']/))
+    .filter((word) => word !== "");
 }
+
+/** A relative path is known only if the spec sets the working directory. */
+const pathsIn = (words: string[], dir: string): string[] =>
+  words.filter((word) => dir !== "" || posix.isAbsolute(word)).map((word) => posix.resolve("/", dir, word));
 
 const isCache = (spec: ServiceSpec): boolean => policyOf(spec).data.isCache;
 

@@ -29,7 +29,8 @@ export type ChangeKind = "deployment" | "rollback";
 /** Whether `route` is good enough for the pages that `guard` serves. */
 type Suffices = (route: LabelledRoute, guard: LabelledRoute) => boolean;
 
-const isEveryone = (subnet: string): boolean => subnet.endsWith("/0");
+const isEveryone = (subnets: string[]): boolean =>
+  ["0.0.0.0/0", "::/0"].some((all) => coversSubnets(subnets, [all]));
 
 /** Who decides in forward authentication. A path or query may select a policy, but a port only says how to reach it. */
 const approverOf = ({ rules }: LabelledRoute): string =>
@@ -49,7 +50,7 @@ const PROTECTIONS: Protection[] = [
     name: "allow",
     noun: "allow list",
     keys: ["allow"],
-    isOn: ({ allow }) => allow.length > 0 && !allow.some(isEveryone),
+    isOn: ({ allow }) => allow.length > 0 && !isEveryone(allow),
     isAsStrict: (route, guard) => coversSubnets(guard.allow, route.allow),
   },
 ];
