@@ -151,7 +151,9 @@ function subjectOf({ route, params, query, body }: Call, view: ClusterView | und
           ? envDetail(body)
           : route.key === "POST /creel/stacks/:name/remove"
             ? acceptedDetail(field(body, "AcceptLosses"))
-            : "";
+            : route.key === "POST /creel/stacks/:name/promote"
+              ? canaryDetail(field(body, "Percent"))
+              : "";
   return { Object: known ?? name ?? "", Detail: detail };
 }
 
@@ -183,7 +185,7 @@ function serviceDetail(body: unknown, isRollback: boolean, existing: Service | u
 
 /** Lists the objects that a deployment changes, with the names of the changed fields. */
 function deploymentDetail({ Deployment, New }: DeployResponse): string {
-  const { Number: number, RollbackTo, Commit, Changes, Losses = [] } = Deployment;
+  const { Number: number, RollbackTo, Commit, Canary, Changes, Losses = [] } = Deployment;
   if (!New) return `the same as deployment ${number}`;
   const changes = Changes.map(
     ({ Action, Kind, Name, Details }) =>
@@ -193,9 +195,14 @@ function deploymentDetail({ Deployment, New }: DeployResponse): string {
     `deployment ${number}`,
     RollbackTo && `back to ${RollbackTo}`,
     Commit && commitText(Commit),
+    canaryDetail(Canary?.Percent),
     acceptedDetail(Losses.map(({ Name }) => Name)),
   ];
   return `${head.filter(Boolean).join(", ")}: ${changes.join(", ") || "no change"}`;
+}
+
+function canaryDetail(percent: unknown): string {
+  return typeof percent === "number" ? `canary at ${percent}%` : "";
 }
 
 function acceptedDetail(losses: unknown): string {

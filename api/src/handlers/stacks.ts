@@ -1,4 +1,5 @@
 import { CreelError, invalid, type Plan } from "@creel/shared";
+import { type CanaryOutline, PromoteSchema } from "@creel/shared/api/canaries";
 import {
   CancelSchema,
   type DeployBody,
@@ -16,6 +17,7 @@ import { buildCandidates } from "@creel/shared/build-node";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { toCanaryOutline } from "@creel/shared/kinds/canary";
 import {
   DEPLOYMENTS,
   deployedServices,
@@ -53,6 +55,7 @@ import { dockerHandlers } from "./docker.ts";
 const readDeploy = bodyOf(DeploySchema);
 const readRollback = bodyOf(RollbackSchema);
 const readCancel = bodyOf(CancelSchema);
+const readPromote = bodyOf(PromoteSchema);
 const readValue = bodyOf(StackValueSchema);
 const readPaths = bodyOf(PathsSchema);
 const MAX_PATHS = 2_000;
@@ -80,6 +83,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       values,
       prune: body.Prune ?? false,
       immediate: body.Now || undefined,
+      canaryPercent: body.Canary ?? undefined,
       acceptOutdated: body.AcceptOutdated || undefined,
       acceptLosses: body.AcceptLosses ?? [],
       partial: body.Partial ?? false,
@@ -140,6 +144,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     changes: StackChange[];
     losses: Loss[];
     rollback: RollbackChoices | undefined;
+    canary: CanaryOutline | undefined;
     warnings: string[];
     volumeWarnings: string[];
   }> {
@@ -159,6 +164,10 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       plan,
       losses,
       rollback: isNew ? toRollbackChoices(deployment) : undefined,
+      canary:
+        deploy.canaryPercent === undefined
+          ? undefined
+          : deployment.canary && toCanaryOutline(deployment.canary),
       changes: isNew ? toChanges(deployment, before) : [],
       warnings: isNew ? deployment.warnings : [],
       // last, so that nodes are only queried about volumes that the caller may mount
@@ -185,6 +194,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       changes,
       losses,
       rollback,
+      canary,
       warnings: later,
       volumeWarnings,
       dockerData,
@@ -194,6 +204,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       Changes: changes,
       ...(losses.length > 0 && { Losses: losses }),
       ...(rollback && { Rollback: rollback }),
+      ...(canary && { Canary: canary }),
       Ineffective: await ineffectiveIn(deploy),
       Policies: await policiesIn(deploy),
       ...(dockerData.length > 0 && { DockerData: dockerData }),
@@ -228,6 +239,15 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   rest.add("POST /creel/stacks/:name/rollback/plan", { access: "deploy:stack", changes: false }, (request) =>
     planOf(rollbackOf(request), []),
   );
+
+  rest.add("POST /creel/stacks/:name/promote", "deploy:stack", async (request) => {
+    const body = readPromote(request.body ?? {});
+    const { stack, author } = baseOf(request, { Author: body.Author });
+    const value = { stack, author, number: body.Number ?? 0, percent: body.Percent ?? undefined };
+    const { id } = await cluster.control({ kind: { $case: "promoteCanary", value } });
+    const view = await cluster.view();
+    return toDeployment(find(view, id), view);
+  });
 
   rest.add("POST /creel/stacks/:name/cancel", "deploy:stack", async (request) => {
     const body = readCancel(request.body ?? {});
@@ -277,6 +297,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       Memory: toMemory(await currentView(), stackOf(request)),
       SupportsStrict: true,
       ChecksLosses: true,
+      SupportsCanaries: true,
       BuildNodes: buildCandidates(nodes, cluster.local().id).map(({ node, problem }) => ({
         ID: node.id,
         Hostname: hostnameOf(node),

@@ -1,6 +1,7 @@
 import type { Deployment, RollbackChoices, StackChange } from "@creel/shared/api/stacks";
 import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { canaryLinks, toCanary } from "@creel/shared/kinds/canary";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { toLoss } from "@creel/shared/losses";
@@ -9,7 +10,7 @@ import { fromMillis } from "../http/time.ts";
 
 /** A deployment without its specs and values. */
 export function toDeployment(deployment: Stored, view: ClusterView): Deployment {
-  const { stack, number, state, steps } = deployment;
+  const { stack, number, state, steps, canary } = deployment;
   const current =
     state === "queued"
       ? deploymentsOf(view, stack).find(
@@ -31,6 +32,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Waiting: deployment.wait?.text,
     Cancelled: deployment.cancellation ? true : undefined,
     Now: deployment.immediate,
+    Canary: canary && { ...toCanary(deployment, canary), Links: canaryLinks(deployment) },
     CreatedAt: fromMillis(deployment.meta?.createdAt ?? 0),
     EndedAt: deployment.endedAt > 0 ? fromMillis(deployment.endedAt) : undefined,
     ProbationUntil: deployment.probationUntil > 0 ? fromMillis(deployment.probationUntil) : undefined,

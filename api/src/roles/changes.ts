@@ -34,6 +34,7 @@ export async function checkChange(
     case "changeStackEnv":
       return checkEnvChange(scope, kind.value.stack);
     case "cancelDeployments":
+    case "promoteCanary":
       return checkStack(scope, kind.value.stack);
     case "removeStack":
       return limitRemoval(scope, kind.value);

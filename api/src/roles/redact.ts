@@ -141,8 +141,10 @@ export function hideNetwork<N extends { options: Record<string, string> }>(netwo
 
 function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
   const shown = (text: string) => redactedError(scope, scope.hasStack(deployment.stack), text);
+  const mayDeploy = scope.user.role === "deployer" && scope.hasStack(deployment.stack);
   return {
     ...deployment,
+    canary: deployment.canary && { ...deployment.canary, secret: mayDeploy ? deployment.canary.secret : "" },
     error: shown(deployment.error),
     warnings: deployment.warnings.map(shown),
     steps: deployment.steps.map((step) => ({ ...step, error: shown(step.error), note: shown(step.note) })),

@@ -27,6 +27,7 @@ describe("a deployer", () => {
     ["forgetStack", stack],
     ["removePreview", stack],
     ["cancelDeployments", { stack }],
+    ["promoteCanary", { stack }],
     ["cancelProcedure", `removal-${stack}`],
     ["storeStackValue", { id: `${stack}/hash` }],
     ["changeStackEnv", { stack }],

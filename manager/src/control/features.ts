@@ -1,7 +1,14 @@
 // The one place that refuses a request because of the nodes' releases.
 
 import { CreelError } from "@creel/shared";
-import { type Feature, featuresOfService, isEnabled, isTooOld, KEPT_VALUES } from "@creel/shared/features";
+import {
+  CANARIES,
+  type Feature,
+  featuresOfService,
+  isEnabled,
+  isTooOld,
+  KEPT_VALUES,
+} from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -43,9 +50,12 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
       return kind.value.rollback ? [] : added(kind.value.spec, view.service(kind.value.id));
     case "deploy":
       if (kind.value.rollbackValues === "keep") return [KEPT_VALUES];
-      return (kind.value.content?.services ?? []).flatMap(({ spec }) =>
-        added(spec, view.serviceByName(spec.name)),
-      );
+      return [
+        ...(kind.value.canaryPercent === undefined ? [] : [CANARIES]),
+        ...(kind.value.content?.services ?? []).flatMap(({ spec }) =>
+          added(spec, view.serviceByName(spec.name)),
+        ),
+      ];
     default:
       return [];
   }

@@ -1,3 +1,4 @@
+import { type Canary, type CanaryOutline, PercentSchema, type PromoteBody } from "./canaries.ts";
 import type { Tar } from "./common.ts";
 import { NetworkCreateSchema } from "./networks.ts";
 import type { PlanResponse } from "./plan.ts";
@@ -100,6 +101,8 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** Cancels earlier deployments, skips the probation, and does not roll back on failure. */
   Now: Flag,
+  /** Gives the new version this share of the visitors, in percent, until it is promoted. It needs `StackPaths.SupportsCanaries`. */
+  Canary: maybe(PercentSchema),
   /** Rejects the deployment if a setting cannot take effect. */
   Strict: Flag,
   /** Allows deploying onto Creel's outdated volumes after the stack was migrated back to Docker. */
@@ -182,6 +185,8 @@ export interface StackPaths {
   SupportsStrict: boolean;
   /** The manager checks deployments for losses, and honours `AcceptLosses`. */
   ChecksLosses?: boolean;
+  /** The manager honours `Canary`. An older one would deploy to all visitors. */
+  SupportsCanaries?: boolean;
   /** The build nodes, in order of preference. `Problem`: why one cannot build now. */
   BuildNodes: { ID: string; Hostname: string; Problem?: string }[];
   /** Always empty: every manager can run deployments. */
@@ -255,6 +260,8 @@ export interface Deployment {
   Cancelled?: boolean;
   /** It was requested with `Now`. */
   Now?: boolean;
+  /** Only if it was requested with `Canary`. */
+  Canary?: Canary;
   CreatedAt: string;
   EndedAt?: string;
   /** When the probation ends; absent until all services are ready, and after the deployment. */
@@ -307,6 +314,8 @@ export interface StackPlan extends PlanResponse {
   Losses?: Loss[];
   /** Only for a rollback that changes something or has a choice. */
   Rollback?: RollbackChoices;
+  /** Only with `Canary`. The rest of the plan shows the stack after the promotion. */
+  Canary?: CanaryOutline;
 }
 
 /** The REST routes of stacks. */
@@ -319,6 +328,8 @@ export interface StackApi {
   "POST /creel/stacks/:name/rollback": { body: RollbackBody; response: DeployResponse };
   /** Shows what a rollback would do (dry run). */
   "POST /creel/stacks/:name/rollback/plan": { body: RollbackBody; response: StackPlan };
+  /** Changes the share of the stack's canary, or completes its deployment. It returns that deployment without waiting. */
+  "POST /creel/stacks/:name/promote": { body: PromoteBody; response: Deployment };
   /** Cancels deployments, rolls back their changes, and returns them, oldest first. */
   "POST /creel/stacks/:name/cancel": {
     body: Static<typeof CancelSchema>;

@@ -1,3 +1,4 @@
+import type { StackCanary } from "./canaries.ts";
 import type { RISK_KINDS } from "./risk-kinds.ts";
 
 /** The machine-readable type of a problem. */
@@ -131,6 +132,8 @@ export interface ClusterStatus {
   Problems: Problem[];
   /** Risks do not affect `Healthy`. */
   Risks: Risk[];
+  /** Absent if there are none. They do not affect `Healthy`. */
+  Canaries?: StackCanary[];
 }
 
 export interface StatusApi {

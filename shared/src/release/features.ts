@@ -73,6 +73,9 @@ export const GIT_TREES: Feature = { what: "recording the git tree of a mounted p
 /** `Deploy.rollback_values`. An older leader would restore the old values. */
 export const KEPT_VALUES: Feature = { what: "keeping today's values in a rollback", level: 7 };
 
+/** `Deploy.canary_percent`. An older leader would deploy to all visitors, and older proxies would ignore the share. */
+export const CANARIES: Feature = { what: "a canary release", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

@@ -1,5 +1,7 @@
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { ClusterStatus, Severity, Unconfirmed } from "@creel/shared/api/status";
+import { openCanary, toCanary } from "@creel/shared/kinds/canary";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { hasLeft, isJob, isReady, isShuttingDown, isUnreported } from "../../state/store/mod.ts";
 import { nodeName } from "../causes/format.ts";
 import { type DetectedProblem, toProblem } from "../causes/problem.ts";
@@ -80,6 +82,10 @@ export function statusOf(
   const inState = (...states: ServiceState[]) =>
     longRunning.filter(({ state }) => states.includes(state)).length;
   const count: typeof tally = Unconfirmed ? (_, total) => tally(0, total, total) : tally;
+  const canaries = view.list(DEPLOYMENTS).flatMap((each) => {
+    const canary = openCanary(each);
+    return canary ? { Stack: each.stack, Number: each.number, ...toCanary(each, canary) } : [];
+  });
   return {
     Healthy:
       !Unconfirmed && !nodes.some(isUnreported) && problems.every(({ Severity }) => Severity === "pending"),
@@ -102,5 +108,6 @@ export function statusOf(
     ),
     Problems: problems.slice(0, MAX_PROBLEMS).map(toProblem),
     Risks: risksOf(view, sources),
+    ...(canaries.length > 0 && { Canaries: canaries }),
   };
 }

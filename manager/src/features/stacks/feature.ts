@@ -1,7 +1,8 @@
-import { REPLICA_RESTARTS } from "@creel/shared/features";
+import { CANARIES, REPLICA_RESTARTS } from "@creel/shared/features";
 import { withWrites } from "../../control/proposal.ts";
 import { changeRunState, restartReplica } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
+import { promoteCanary } from "./canary/promote.ts";
 import { cancelDeployments } from "./cancel.ts";
 import { cleanup, leftovers } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
@@ -30,6 +31,7 @@ export const stacks = {
       retries: true,
     },
     cancelDeployments: { propose: cancelDeployments, retries: true },
+    promoteCanary: { propose: promoteCanary, retries: true, needs: CANARIES },
     changeRunState: { propose: changeRunState, retries: true },
     restartReplica: { propose: restartReplica, needs: REPLICA_RESTARTS },
     storeStackValue: { propose: storeStackValue },

@@ -17,6 +17,8 @@ export {
 export { isSpared, isUnhealthy, servicesToReassess, unhealthyBackends } from "./unhealthy-tasks.ts";
 export {
   addressedTasks,
+  type CanarySplit,
+  canarySplit,
   hasUntriedVersion,
   type ReadyTasks,
   readyTasks,

@@ -83,7 +83,30 @@ export function readyTasks(
   };
 }
 
-/** The tasks that get new requests and connections. If the planned version has no ready task, the other one serves. */
+/** How the visitors of a service's routes are divided during a canary. */
+export interface CanarySplit {
+  /** The same for all services of one canary and while its share changes, and for no other canary. */
+  id: string;
+  /** From 0 to 100. */
+  percent: number;
+  /** The value of `CANARY_PARAMETER` that reaches the new version. */
+  secret: string;
+  /** The new tasks that are ready and have passed their checks; none while they restart. The others get {@link servingTasks}. */
+  tasks: TaskRecord[];
+}
+
+/** Undefined unless a canary gets visitors. It changes with the service's tasks, and with {@link replannedServices}. */
+export function canarySplit(view: StoreView, service: Service): CanarySplit | undefined {
+  const plan = updatePlanOf(view, service);
+  if (plan.canary?.percent === undefined) return undefined;
+  const { id, percent, secret } = plan.canary;
+  return { id, percent, secret, tasks: readyTasks(view, service, plan).fresh };
+}
+
+/**
+ * The tasks that get new requests and connections. If the planned version has no ready task, the other one serves, unless that is
+ * a canary.
+ */
 export function servingTasks(
   view: StoreView,
   service: Service,
@@ -91,6 +114,7 @@ export function servingTasks(
 ): TaskRecord[] {
   const plan = updatePlanOf(view, service);
   const { old, fresh } = readyTasks(view, service, plan, isEligible);
+  if (plan.canary) return old;
   if (plan.traffic === "both" || old.length === 0 || fresh.length === 0) return [...old, ...fresh];
   return plan.traffic === "old" ? old : fresh;
 }
