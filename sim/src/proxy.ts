@@ -120,6 +120,7 @@ export class SimulatedProxy implements HttpProxy {
         const running = this.#engine.unresponsive ? [] : this.#engine.running();
         done(null, { ids: request.ids.filter((id) => running.includes(id)) });
       },
+      countCanary: (_, done) => done(null, { services: {} }),
       countVisits: (_, done) =>
         done(null, { tasks: Object.assign({}, ...this.#visits.values().map(({ tasks }) => tasks)) }),
     };
@@ -128,6 +129,7 @@ export class SimulatedProxy implements HttpProxy {
       ask: managers,
       whichRun: managers,
       countVisits: managers,
+      countCanary: managers,
     });
   }
 }

@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type Clock, CreelError, elapsed, sleep } from "@creel/shared";
 import type { ResponseMetrics, RouteMetrics } from "@creel/shared/api/http-routes";
-import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { CanaryCounts, Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ActivityReport, Demand } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { livePid } from "../host/pidfile.ts";
 
@@ -54,6 +54,8 @@ export interface ProcessStatus {
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
   /** Request counts of the tasks of services on probation. */
   visits: ({ id: string } & Visits)[];
+  /** Request counts of the services that have a canary. A proxy of 0.7.0 omits them. */
+  canaries?: { id: string; serviceId: string; counts: CanaryCounts }[];
 }
 
 /** A handle to one running creel-proxy, connected to its control socket. */

@@ -20,11 +20,13 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor, engine: E
     ask: unary(async (request) => ({ answers: await proxy.checks.probeSeries(request) })),
     whichRun: unary(async (request) => ({ ids: await filterRunningTasks(request.ids, engine) })),
     countVisits: unary(async () => ({ tasks: await proxy.visits() })),
+    countCanary: unary(async (request) => ({ services: await proxy.canaryCounts(request.id) })),
   };
   server.add(NodeChecksService, checks, {
     ask: managers,
     whichRun: managers,
     countVisits: managers,
+    countCanary: managers,
   });
   const activity: NodeActivityServer = {
     report: unary((request) => proxy.activity.report(request.serviceIds)),

@@ -1,10 +1,10 @@
 import { createPublicKey, generateKeyPairSync } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Clock, type Logger, messageOf } from "@creel/shared";
+import { type Clock, CreelError, type Logger, messageOf } from "@creel/shared";
 import type { ResponseMetrics } from "@creel/shared/api/http-routes";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { CanaryCounts, Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type {
   ProxyProblem,
   ProxyReport,
@@ -215,6 +215,13 @@ export class ProxySupervisor implements HttpProxy {
     for (const { id, ...visits } of (await this.#processes.current?.status())?.visits ?? [])
       tasks[id] = addVisits(visits, tasks[id]);
     return tasks;
+  }
+
+  /** A canary's request counts by service id. Rejects if they are unknown. */
+  async canaryCounts(id: string): Promise<Record<string, CanaryCounts>> {
+    const canaries = (await this.#processes.current?.status())?.canaries;
+    if (!canaries) throw new CreelError("stopped", { what: "creel-proxy" });
+    return Object.fromEntries(canaries.filter((it) => it.id === id).map((it) => [it.serviceId, it.counts]));
   }
 
   hasRoutes(serviceId: string): boolean {

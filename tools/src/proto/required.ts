@@ -9,6 +9,8 @@ export const REQUIRED: string[] = [
   "creel.cluster.v1.BackUpVolume.as",
   "creel.cluster.v1.BackupConfig.keep",
   "creel.cluster.v1.BackupConfig.repository",
+  "creel.cluster.v1.CanaryCounts.canary",
+  "creel.cluster.v1.CanaryCounts.old",
   "creel.cluster.v1.Cluster.root_ca",
   "creel.cluster.v1.Cluster.spec",
   "creel.cluster.v1.Config.spec",

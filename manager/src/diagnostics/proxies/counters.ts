@@ -2,6 +2,7 @@
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
+  type CanaryCounts,
   type NodeChecksServer,
   NodeChecksService,
   type Visits,
@@ -58,6 +59,14 @@ export const VISIT_COUNTER: Counter<NodeChecksServer, Record<string, Visits>> = 
   isServedBy: canProbeTasks,
   read: async (calls) => (await calls.countVisits({})).tasks,
 };
+
+/** Both versions' requests of the last ten minutes by service id, for a canary. */
+export const canaryCounter = (id: string): Counter<NodeChecksServer, Record<string, CanaryCounts>> => ({
+  service: NodeChecksService,
+  timeoutMs: 3_000,
+  isServedBy: hasProxy,
+  read: async (calls) => (await calls.countCanary({ id })).services,
+});
 
 /** The last lines of the access log. */
 export const accessLog = (request: ProxyLogRequest): Counter<NodeProxyServer, string[]> => ({
