@@ -39,6 +39,7 @@ const stackDown = lazy(() => import("../commands/stack/down.ts"));
 const stackExec = lazy(() => import("../commands/stack/exec.ts"));
 const stackHistory = lazy(() => import("../commands/stack/history.ts"));
 const stackLogs = lazy(() => import("../commands/stack/logs.ts"));
+const stackPromote = lazy(() => import("../commands/stack/promote.ts"));
 const stackRemove = lazy(() => import("../commands/stack/remove.ts"));
 const stackRestart = lazy(() => import("../commands/stack/restart.ts"));
 const stackRollback = lazy(() => import("../commands/stack/rollback.ts"));
@@ -263,7 +264,8 @@ export const stackGroup: CommandGroup = {
     command("restart", "replace a stack's containers with a rolling update", stackRestart.restart),
     command("rm", "remove stacks", stackRemove.rm, "remove down"),
     command("cancel", "cancel running or queued deployments", stackHistory.cancel),
-    command("rollback", "roll back to an earlier deployment", stackRollback.rollback),
+    command("promote", "give a canary release more visitors, or all of them", stackPromote.promote),
+    command("rollback", "roll back to an earlier deployment, or end a canary", stackRollback.rollback),
     command("run", "run a one-off task of a service", stackRun.run),
     command("services", "list the services of a stack", stacks.services),
   ],

@@ -1,5 +1,7 @@
 // Chooses each service's image for `creel up --from`.
+
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
+import { isOpen } from "@creel/shared/canary-texts";
 import { invalid } from "@creel/shared/errors";
 import { digestOf, repositoryOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../compose/convert/names.ts";
@@ -49,6 +51,10 @@ export function checkOneRelease(name: string, history: Deployment[], before: Dep
       `deployment ${last.Number} of ${name} has failed, so its services may be of different versions: ${again}${rollback}`,
     );
   }
+  if (isOpen(last.Canary))
+    throw invalid(
+      `deployment ${last.Number} of ${name} is a canary, so two versions run: complete it with creel stack promote -e ${name}, or roll it back`,
+    );
   if (before?.State !== "completed" || before.Number !== last.Number)
     throw invalid(`deployment ${last.Number} of ${name} is in progress: try again when it has finished`);
   if (last.Skipped)

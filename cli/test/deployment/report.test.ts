@@ -8,7 +8,7 @@ import { withReport } from "../../src/commands/stack/report/report.ts";
 import { runningLines, type StateAfterFailure } from "../../src/commands/stack/report/running.ts";
 import type { Context } from "../../src/context.ts";
 import { Exit } from "../../src/error.ts";
-import { deployment, site, step, time, verdict } from "./support.ts";
+import { canary, deployment, site, step, time, verdict } from "./support.ts";
 
 describe("the end of a deployment's output", () => {
   /** Takes 24 s, on a cluster that fails every further request. */
@@ -59,6 +59,19 @@ describe("the end of a deployment's output", () => {
     });
     assert.match(err.join("\n"), /is live \(24s\), but still on probation: a rollback may follow/);
     assert.doesNotMatch(err.join("\n"), /complete/);
+  });
+
+  it("claims no success for a canary, even with --quiet", async () => {
+    const Canary = canary({ Links: ["https://s.internal?creel-canary=x"] });
+    const outcome = { state: site(), deployment: deployment([], { Canary }) };
+    const { out, err } = await report({ json: true, quiet: true }, outcome);
+    assert.partialDeepStrictEqual(JSON.parse(out.join("\n")), {
+      Result: "canary",
+      Canary,
+      Next: "creel stack promote s",
+    });
+    assert.match(err.join("\n"), /Deployment 2 of stack s is not complete/);
+    assert.doesNotMatch(err.join("\n"), /is complete/);
   });
 
   it("warns of a URL that does not lead to the service", async () => {

@@ -1,3 +1,4 @@
+import type { Canary } from "@creel/shared/api/canaries";
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import type { Service } from "@creel/shared/api/services";
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
@@ -21,6 +22,18 @@ export function deployment(Steps: DeploymentStep[], more: Partial<Deployment> = 
     Changes: [],
     Warnings: [],
     Steps,
+    ...more,
+  };
+}
+
+/** The service web has 10% of the visitors, and the service worker waits. */
+export function canary(more: Partial<Canary> = {}): Canary {
+  return {
+    State: "holding",
+    Percent: 10,
+    ServedPercent: 10,
+    Services: [{ Name: "web", Replicas: 1 }],
+    Waiting: [{ Name: "worker", Reason: "has no route" }],
     ...more,
   };
 }

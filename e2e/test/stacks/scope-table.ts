@@ -113,6 +113,7 @@ export const CHANGING: [line: string, error?: RegExp][] = [
   ["system prune -f", /affects the whole node/],
   ["stack rollback shop", REFUSED],
   ["stack cancel shop", REFUSED],
+  ["stack promote shop", REFUSED],
   ["stack rm shop", REFUSED],
   ["preview rm shop", REFUSED],
   ["volume create by-hand"],

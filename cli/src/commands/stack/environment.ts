@@ -25,7 +25,7 @@ const CONFLICTING_OPTIONS = {
   envFile: "--env-file",
 } as const;
 
-const DEPLOY_COMMANDS = ["creel up", "creel stack deploy", "creel stack rollback"];
+const DEPLOY_COMMANDS = ["creel up", "creel stack deploy", "creel stack promote", "creel stack rollback"];
 
 /** Returns the context for the environment or preview selected before or after the command name. */
 export async function enterEnvironment(context: Context, command: Command): Promise<Context> {

@@ -1,4 +1,5 @@
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
+import { isOpen } from "@creel/shared/canary-texts";
 import { sleep } from "@creel/shared/clock";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit, isRefusal } from "../../error.ts";
@@ -19,8 +20,8 @@ const hasFinished = ({ State }: Deployment) => State === "completed" || State ==
 
 /**
  * Shows a deployment's progress until it finishes or, with `detach`, until the services without dependencies have their new
- * specs. With `untilLive`, it stops once the new version serves. On failure, prints the cause and exits with code 1. Ctrl-C stops
- * the waiting but not the deployment.
+ * specs. With `untilLive`, it stops once the new version serves, and for a canary once that has its share. On failure, prints the
+ * cause and exits with code 1. Ctrl-C stops the waiting but not the deployment.
  */
 export async function followDeployment(context: Context, first: Deployment, o: ReportOptions): Promise<void> {
   const isDetached = o.detach && !o.wait;
@@ -43,13 +44,18 @@ export async function followDeployment(context: Context, first: Deployment, o: R
           : snapshot,
       );
       return (
-        outcome.isOnProbation || hasFinished(deployment) || Boolean(isDetached && hasStarted(deployment))
+        outcome.isOnProbation ||
+        deployment.Canary?.State === "holding" ||
+        hasFinished(deployment) ||
+        Boolean(isDetached && hasStarted(deployment))
       );
     },
   });
   if (outcome.isOnProbation) return;
   if (isDetached && deployment.Behind && !deployment.Waiting)
     context.warn(`Deployment ${deployment.Number} is queued behind deployment ${deployment.Behind}`);
+  // the notes of a canary's steps only say that they wait
+  if (isOpen(deployment.Canary)) return;
   if (deployment.State !== "failed") {
     for (const line of notesOf(deployment)) context.warn(line);
     return;

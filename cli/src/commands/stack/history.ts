@@ -2,11 +2,13 @@
 
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
 import type { Subject } from "@creel/shared/api/status";
+import { isOpen } from "@creel/shared/canary-texts";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { canaryLines } from "../../output/canary.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
@@ -16,6 +18,7 @@ import { plannedLine } from "./changes.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { causeLines, failedLogs, followCancellation } from "./follow.ts";
 import { stackFilter } from "./objects.ts";
+import { nextSteps } from "./report/canary.ts";
 
 export const STACK_HELP = "stack name (default: the project in the current directory)";
 /** Further changes of a deployment are only counted. */
@@ -35,13 +38,15 @@ export function history(command: Command, bind: Bind): void {
       const view = {
         fields: {
           Number: (each: Deployment) => each.Number,
-          State: (each: Deployment) => (each.Cancelled ? "cancelled" : each.State),
+          State: (each: Deployment) =>
+            each.Cancelled ? "cancelled" : isOpen(each.Canary) ? "canary" : each.State,
           Created: (each: Deployment) => ago(each.CreatedAt),
           CreatedAt: (each: Deployment) => each.CreatedAt,
           Author: (each: Deployment) => each.Author,
           Commit: ({ Commit }: Deployment) => (Commit ? commitCell(Commit, o.trunc !== false) : ""),
           Changes: (each: Deployment) => summaryOf(each, o.trunc !== false),
           Error: (each: Deployment) => each.Error ?? "",
+          Canary: (each: Deployment) => each.Canary ?? "",
         },
         columns: [
           "Number",
@@ -54,6 +59,11 @@ export function history(command: Command, bind: Bind): void {
         quiet: "Number",
       };
       for (const line of await formatList(found, view, o)) context.print(line);
+      if (o.quiet || (o.format ?? "table") !== "table") return;
+      const canaries = found.flatMap(({ Number: number, Canary }) =>
+        Canary ? [["", ...canaryLines(stack, number, Canary)]] : [],
+      );
+      for (const line of canaries.slice(0, o.trunc === false ? undefined : 1).flat()) context.print(line);
     }),
   );
   examples(command, "creel stack history", "creel stack history --no-trunc shop");
@@ -173,6 +183,13 @@ async function explain(context: Context, deployment: Deployment): Promise<string
     return [`${head}, is complete`, ...deployment.Changes.map((change) => `  ${plannedLine(change)}`)];
   if (deployment.Waiting) return [`${head}, is queued: ${deployment.Waiting}`];
   if (Behind) return [`${head}, is queued behind deployment ${Behind}`];
+  const { Canary } = deployment;
+  if (Canary?.State === "holding")
+    return [
+      `${head}, waits for its promotion`,
+      ...canaryLines(Stack, number, Canary),
+      ...nextSteps(context, Stack, Canary),
+    ];
   const unfinished = Steps.filter((step) => step.State !== "done");
   const isUnfinished = (name: string) => unfinished.some(({ Service }) => Service === name);
   const lines = unfinished.map(({ Service, State, DependsOn, Error: error }) =>

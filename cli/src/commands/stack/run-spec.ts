@@ -2,6 +2,7 @@
 
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
+import { isOpen } from "@creel/shared/canary-texts";
 import { refuseDroppedIsolation } from "@creel/shared/dropped-isolation";
 import { placeholdersIn } from "@creel/shared/env-placeholders";
 import { invalid } from "@creel/shared/errors";
@@ -151,6 +152,11 @@ async function deployMissing(
     Configs: lacking(body.Configs, namesOf(objects.configs)),
   };
   if (Object.values(missing).every((each) => each.length === 0)) return;
+  const history = await context.client.call("GET /creel/deployments", { query: { stack } });
+  if (history.some(({ Canary }) => isOpen(Canary)))
+    throw invalid(
+      `the task needs a service, network, secret or config that stack ${stack} lacks, and deploying it would replace the stack's canary: promote that or roll it back first`,
+    );
   const services = prepared.services.filter(({ Spec }) =>
     missing.Services.some((each) => each.Spec === Spec),
   );

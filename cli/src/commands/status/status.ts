@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { canaryLines } from "../../output/canary.ts";
 import { plural, wholeSeconds } from "../../output/format.ts";
 import { paint } from "../../output/style.ts";
 
@@ -41,13 +42,14 @@ export function status(command: Command, bind: Bind): void {
 }
 
 function statusLines(found: ClusterStatus, limit: number): string[] {
-  const { Problems, Risks } = found;
+  const { Problems, Risks, Canaries = [] } = found;
   const more = Problems.length > limit ? [`and ${Problems.length - limit} more: see creel status --all`] : [];
   return [
     `${paint(found.Healthy ? "green" : "red", describeHealth(found))}: ${describeCounts(found)}`,
     ...describeAge(found),
     ...Problems.slice(0, limit).flatMap(problemLines),
     ...more,
+    ...Canaries.flatMap((each) => ["", ...canaryLines(each.Stack, each.Number, each)]),
     ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines), paint("dim", ACCEPT_HINT)] : []),
   ];
 }

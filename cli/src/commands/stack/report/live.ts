@@ -1,16 +1,19 @@
 // Tells when and where a deployment's new version is live, which is long before the deployment completes.
+
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
+import { isOpen } from "@creel/shared/canary-texts";
 import type { Client } from "../../../rest/client.ts";
 import { portsOf, readStackState, type StackState, sitesOf } from "./sites.ts";
 
 /**
- * Whether the new version serves, no service has failed, and the deployment goes on. Visitors do not wait for `workers`, whose
- * old tasks may take long to finish their jobs.
+ * Whether the new version serves all visitors, no service has failed, and the deployment goes on. Visitors do not wait for
+ * `workers`, whose old tasks may take long to finish their jobs.
  */
 export function isLive(
-  { State, ProbationUntil, Steps, Cancelled }: Deployment,
+  { State, ProbationUntil, Steps, Cancelled, Canary }: Deployment,
   workers: string[] = [],
 ): boolean {
+  if (isOpen(Canary)) return false;
   const hasFailure = Steps.some((step) => step.Error || ["failed", "skipped", "undone"].includes(step.State));
   if (State !== "running" || Cancelled || hasFailure || Steps.some(({ Unchecked }) => Unchecked))
     return false;

@@ -1,5 +1,6 @@
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import { isOpen } from "@creel/shared/canary-texts";
 import type { Millis } from "@creel/shared/clock";
 import { elapsedText, type ProgressLog, type Wait } from "../../../live/progress-log.ts";
 import { convergedText, serviceWait } from "../../service/progress.ts";
@@ -34,7 +35,7 @@ export class DeploymentPrinter {
   }
 
   async show({ deployment, verdicts, now }: Snapshot): Promise<void> {
-    const { Stack, Steps, Warnings, Waiting, ProbationUntil, Number: number } = deployment;
+    const { Stack, Steps, Warnings, Waiting, ProbationUntil, Canary, Number: number } = deployment;
     for (const warning of [...Warnings, ...(Waiting ? [`Deployment ${number} is queued: ${Waiting}`] : [])])
       if (this.#isNew(warning)) this.#log.warn(warning);
 
@@ -42,7 +43,8 @@ export class DeploymentPrinter {
     for (const step of Steps) {
       const line = step.Changes && this.#milestone(step, byName.get(step.Service));
       if (!line || !this.#isNew(`service ${step.Service}`)) continue;
-      const where = step.State === "running" && (await this.#addresses?.of(Stack, [step.Service]));
+      const where =
+        step.State === "running" && !isOpen(Canary) && (await this.#addresses?.of(Stack, [step.Service]));
       this.#log.milestone(where ? `${line}, and live ${where}` : line);
     }
     const probationLeft = ProbationUntil ? Date.parse(ProbationUntil) - now : 0;

@@ -1,5 +1,6 @@
-// The final report of `up`, `stack deploy` and `stack rollback`, as text or as one JSON document.
+// The final report of `up`, `stack deploy`, `stack promote` and `stack rollback`, as text or as one JSON document.
 
+import type { Canary } from "@creel/shared/api/canaries";
 import type { Loss, StackChange } from "@creel/shared/api/stacks";
 import type { Clock } from "@creel/shared/clock";
 import { clientClock } from "../../../clock.ts";
@@ -7,7 +8,9 @@ import { STORED_ENV_KEY } from "../../../compose/stored-env.ts";
 import type { Context } from "../../../context.ts";
 import { Exit, errorText } from "../../../error.ts";
 import { elapsedText, ProgressLog } from "../../../live/progress-log.ts";
+import { linkLines, outlineLines } from "../../../output/canary.ts";
 import { ineffectiveLines } from "../../../output/policy.ts";
+import { nextSteps, stackCommand } from "./canary.ts";
 import { exposureLines } from "./exposure.ts";
 import { isPending } from "./live.ts";
 import { nextCommand, onSameCluster } from "./next-command.ts";
@@ -20,8 +23,12 @@ export interface DeployResult {
   /** The name of the environment or preview. */
   Name?: string | undefined;
   Stack?: string | undefined;
-  /** `started`: with `--detach`. `on-probation`: with `--until-live`. After either, the deployment may still fail. */
-  Result: "deployed" | "started" | "on-probation" | "failed";
+  /**
+   * `started`: with `--detach`. `on-probation`: with `--until-live`. `canary`: it has its share, and waits for its promotion. After
+   * these, the deployment may still fail.
+   */
+  Result: "deployed" | "started" | "on-probation" | "canary" | "failed";
+  Canary?: Canary | undefined;
   /** With `on-probation`: the workers that do not run their new version yet, or else the probation's planned end. */
   Pending?: string[] | undefined;
   ProbationUntil?: string | undefined;
@@ -44,7 +51,7 @@ export interface DeployResult {
   Interrupted?: true;
   /** After a failure: the current state of each service. */
   Services?: RunningService[];
-  /** After a failure: the command to run next. */
+  /** After a failure, and for a canary: the command to run next. */
   Next?: string;
   Seconds?: number;
 }
@@ -77,6 +84,7 @@ export async function withReport<O extends Options>(
       ExpiresAt: expiresAt,
       Ineffective: ineffective?.length ? ineffective : undefined,
       UnusedVariables: unusedValues?.length ? unusedValues : undefined,
+      Canary: isUnchanged ? undefined : deployment?.Canary,
       Changes: isUnchanged ? [] : deployment?.Changes,
       Skipped: skipped?.length ? skipped : undefined,
       Kept: rollback?.Avoided.length ? rollback.Avoided : undefined,
@@ -106,23 +114,33 @@ export async function withReport<O extends Options>(
     const name = deployment ? `Deployment ${deployment.Number}` : "Deployment";
     const took = elapsedText(clock.now() - start);
     const pending = (deployment?.Steps ?? []).filter(isPending).map(({ Service }) => Service);
+    const canary = deployment?.Canary?.State === "holding" ? deployment.Canary : undefined;
     if (isOnProbation && pending.length > 0) progress.warn(`Not updated yet: ${pending.join(", ")}`);
     if (isOnProbation)
       progress.warn(
         `${name} of stack ${stack} is live (${took}), but still on probation: a rollback may follow. For the result: ${onSameCluster(context, `creel stack history ${stack}`)}`,
       );
-    else if (!isUnchanged) progress.milestone(`${name} of stack ${stack} is complete (${took})`);
+    else if (canary) {
+      progress.warn(`${name} of stack ${stack} is not complete: its canary waits for a promotion (${took})`);
+      for (const line of outlineLines(canary)) progress.milestone(`  ${line}`);
+    } else if (!isUnchanged) progress.milestone(`${name} of stack ${stack} is complete (${took})`);
     for (const { url } of sites) (o.json ? context : given).print(url);
     for (const line of state ? exposureLines(portsOf(state), outcome) : []) progress.milestone(line);
     if (outcome.unusedValues?.length) context.warn(unusedValuesLine(outcome.unusedValues));
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);
-    const result: DeployResult = isOnProbation
-      ? {
-          Result: "on-probation",
-          Pending: pending.length > 0 ? pending : undefined,
-          ProbationUntil: deployment?.ProbationUntil,
-        }
-      : { Result: isDetached ? "started" : "deployed" };
+    let result: DeployResult = { Result: isDetached ? "started" : "deployed" };
+    if (isOnProbation)
+      result = {
+        Result: "on-probation",
+        Pending: pending.length > 0 ? pending : undefined,
+        ProbationUntil: deployment?.ProbationUntil,
+      };
+    if (deployment && canary) {
+      for (const line of [...linkLines(canary), ...nextSteps(context, deployment.Stack, canary)])
+        progress.milestone(line);
+      if (!isDetached)
+        result = { Result: "canary", Next: stackCommand(context, "promote", deployment.Stack) };
+    }
     printResult({ ...result, ...(state && endpointsOf(state)) });
   } catch (error) {
     for (const line of ineffectiveLines(outcome.ineffective)) context.warn(line);

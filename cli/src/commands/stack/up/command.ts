@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../../command.ts";
 import type { Context } from "../../../context.ts";
 import { type DryRunOptions, dryRunOption } from "../../../options/dry-run.ts";
+import { parseShare } from "../../../options/share.ts";
 import { collect, parseDuration } from "../../../options/values.ts";
 import { waitOptions } from "../../service/wait.ts";
 import { migrationOptions, refuseMigrationOptions } from "../docker/options.ts";
@@ -30,6 +31,14 @@ function deployOptions(command: Command): Command {
         "--until-live",
         "exit as soon as the new version is live; the probation continues, and a rollback may follow",
       ).conflicts(["detach", "fromDocker"]),
+    )
+    .addOption(
+      new Option(
+        "--canary <share>",
+        "send only this share of the visitors, such as 10%, to the new version until creel stack promote",
+      )
+        .argParser(parseShare)
+        .conflicts(["now", "untilLive", "fromDocker"]),
     )
     .option(
       "--now",
@@ -102,6 +111,7 @@ export function up(command: Command, bind: Bind): void {
     "creel up web",
     "creel up --json",
     "creel up --until-live",
+    "creel up --canary 10%",
     "creel up --from-docker",
     "creel up --from-docker --with-connected",
     "creel up -e production --from staging",

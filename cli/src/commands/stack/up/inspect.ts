@@ -1,5 +1,6 @@
 import { hostname } from "node:os";
 import type { StackPaths } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
 import { tooOldError } from "@creel/shared/version";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
@@ -61,6 +62,10 @@ export async function inspect(
   const heading = headingOf(name, await requests.cluster, source);
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
+  if (o.canary !== undefined && !paths.SupportsCanaries)
+    throw invalid(
+      "the manager runs an older release, which would ignore --canary and deploy to all visitors: see creel cluster upgrade",
+    );
   if (!paths.ChecksLosses)
     context.warn(
       "WARNING: the manager runs an older release, which does not check deployments for losses and ignores --accept-loss: see creel cluster upgrade",

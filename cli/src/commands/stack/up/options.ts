@@ -22,6 +22,8 @@ export type UpOptions = FileOptions &
     from?: string;
     probation?: number;
     now?: boolean;
+    /** In percent. */
+    canary?: number;
     strict?: boolean;
     expires?: number;
   };

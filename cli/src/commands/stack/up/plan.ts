@@ -67,6 +67,7 @@ export async function plan(
     Timeout: o.timeout,
     Probation: o.probation,
     Now: o.now,
+    Canary: o.canary,
     Strict: o.strict,
     AcceptLosses: o.acceptLoss,
     AcceptOutdated: o.acceptRisks,

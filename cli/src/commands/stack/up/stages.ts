@@ -15,6 +15,8 @@ import { NO_INLINING, sendValues } from "./values.ts";
  * changes services. With `--from-docker`, a migration runs in its place.
  */
 export async function runUp(context: Context, named: string[], o: UpOptions): Promise<void> {
+  if (o.canary !== undefined && context.environment?.preview)
+    throw invalid("--canary cannot be combined with --preview: a preview has no visitors to divide");
   const readAhead = new ReadAhead();
   void readAhead.start(context, named, o);
   await runStages(context, named, { ...o, readAhead }).finally(() => readAhead.cancel());

@@ -7,6 +7,7 @@ import type { DeployedService } from "../../../compose/convert/deployment.ts";
 import { HOST_PATH_NOTE } from "../../../compose/paths/resolve.ts";
 import type { Context } from "../../../context.ts";
 import { exposureProblems } from "../../../machines/exposure.ts";
+import { outlineLines } from "../../../output/canary.ts";
 import { policyLine } from "../../../output/policy.ts";
 import { policyOfSpec } from "../../../policy.ts";
 import { showPlan } from "../../plan/planned.ts";
@@ -67,6 +68,7 @@ async function dryRun(
     ),
     ...(plan.Losses ? ["Losses:", ...lossLines(plan.Losses), ""] : []),
     ...section("Changes:", plan.Changes.map(plannedLine)),
+    ...(plan.Canary ? [...section("Canary:", outlineLines(plan.Canary)), "After the promotion:", ""] : []),
   ];
   showPlan(context, Object.assign(plan, { Stack: name, Files: source.Files, Paths, ...summary }), o, {
     before,
