@@ -12,12 +12,16 @@ import { describeRollback } from "@creel/shared/rollback";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Backend } from "./backend.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";
+import { describeCanaryAction, isCanaryAction, readCanary, startCanaryAction } from "./canaries.ts";
 
 const KINDS: Action["Kind"][] = [
   "scale",
   "restart",
   "rollback",
   "rollback-stack",
+  "promote",
+  "change-share",
+  "rollback-canary",
   "cancel",
   "kill-jobs",
   "run",
@@ -49,7 +53,8 @@ interface Change {
 const isBackupAction = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
 
 export function parseAction(body: unknown): Action {
-  const { Kind, ID, From, Snapshot, Replicas, To, Values, AcceptLosses, Version } = Object(body) as Action;
+  const action = Object(body) as Action;
+  const { Kind, ID, From, Snapshot, Replicas, To, Percent, Values, AcceptLosses, Version } = action;
   if (!KINDS.includes(Kind) || typeof ID !== "string" || ID === "") throw invalid("unknown dashboard action");
   if (Kind === "scale" && !(Number.isSafeInteger(Replicas) && Replicas! >= 0))
     throw invalid("the number of replicas must be a whole number");
@@ -57,12 +62,17 @@ export function parseAction(body: unknown): Action {
     throw invalid("a rollback requires a deployment number");
   if (CANCEL_TEXTS[Kind] && !Number.isSafeInteger(To))
     throw invalid("a cancellation requires a deployment number");
+  if (isCanaryAction(action) && !Number.isSafeInteger(To))
+    throw invalid("an action on a canary requires a deployment number");
+  if (Kind === "change-share" && !(typeof Percent === "number" && Percent >= 0 && Percent <= 100))
+    throw invalid("the share must be a number from 0 to 100");
   return {
     Kind,
     ID,
     Replicas,
     To,
     Version,
+    ...(Kind === "change-share" && { Percent }),
     ...(typeof From === "string" && { From }),
     ...(typeof Snapshot === "string" && { Snapshot }),
     // The API validates these.
@@ -75,6 +85,10 @@ export async function planAction({ client, author }: Backend, action: Action): P
   if (CANCEL_TEXTS[action.Kind]) return { Text: CANCEL_TEXTS[action.Kind], Version: 0 };
   if (action.Kind === "cancel-drain") return { Text: "The node keeps its tasks.", Version: 0 };
   if (isBackupAction(action)) return await planBackupAction(client, action);
+  if (isCanaryAction(action)) {
+    const canary = await readCanary(client, action);
+    return { Text: describeCanaryAction(action, canary), Version: versionOf(action.To, canary.Percent) };
+  }
   if (action.Kind === "rollback-stack") {
     const state = await stackState(client, action.ID);
     const Plan = await client.call("POST /creel/stacks/:name/rollback/plan", stackRollback(action, author));
@@ -106,6 +120,10 @@ export async function applyAction(backend: Backend, action: Action): Promise<App
   const { client, author } = backend;
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action requires its plan version");
   if (isBackupAction(action)) return await startBackupAction(client, action);
+  if (isCanaryAction(action)) {
+    await requireSamePlan(backend, action);
+    return await startCanaryAction(backend, action);
+  }
   if (action.Kind === "rollback-stack") {
     await requireSamePlan(backend, action);
     const { Warnings, Deployment } = await client.call(

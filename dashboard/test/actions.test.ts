@@ -15,6 +15,7 @@ const SERVICE = {
   Spec: SPEC,
   PreviousSpec: specOf("web:1", "KEY=old", "SAME=1"),
 };
+const CANARY = { State: "holding", Percent: 10, ServedPercent: 10, Services: [], Waiting: [] };
 const NODE = { Role: "worker", Labels: { zone: "a" } };
 
 describe("a dashboard action", () => {
@@ -25,7 +26,7 @@ describe("a dashboard action", () => {
       "GET /services/:id": SERVICE,
       "GET /services": [SERVICE],
       "GET /nodes/:id": { ID: "n1", Version: { Index: 6 }, Spec: NODE },
-      "GET /creel/deployments": [{ Number: 7 }, { Number: 6 }],
+      "GET /creel/deployments": [{ Number: 7, Canary: CANARY }, { Number: 6 }],
       "GET /creel/operations": [{ ID: "3", Kind: "backup", Volumes: ["data"] }],
       "POST /creel/backups/restore/plan": { Version: 12 },
       "POST /creel/backups/restore": { Operations: [{ ID: "4" }] },
@@ -35,6 +36,7 @@ describe("a dashboard action", () => {
       "POST /creel/stacks/:name/rollback/plan": plan,
       "POST /creel/nodes/:id/drain": { ID: "p1" },
       "POST /creel/stacks/:name/rollback": { Warnings: [], Deployment: { Number: 8 } },
+      "POST /creel/stacks/:name/promote": { Number: 7 },
       "POST /creel/stacks/:name/cancel": { Warnings: [] },
     });
   });
@@ -75,6 +77,17 @@ describe("a dashboard action", () => {
       "/creel/stacks/:name/cancel",
       { body: { Number: 7, KillJobs: true } },
     ],
+    [
+      { Kind: "promote", ID: "shop", To: 7, Percent: 5 },
+      "/creel/stacks/:name/promote",
+      { ...shop, body: { Number: 7, Percent: undefined, Author: "ana" } },
+    ],
+    [
+      { Kind: "change-share", ID: "shop", To: 7, Percent: 0 },
+      "/creel/stacks/:name/promote",
+      { body: { Number: 7, Percent: 0 } },
+    ],
+    [{ Kind: "rollback-canary", ID: "shop", To: 7 }, "/creel/stacks/:name/cancel", { body: { Number: 7 } }],
     [{ Kind: "backup", ID: "data" }, "/creel/backups/run", { body: { Volumes: ["data"] } }],
     [
       { Kind: "restore", ID: "data", From: "n2", Snapshot: "abc" },
@@ -106,7 +119,8 @@ describe("a dashboard action", () => {
         { Kind: "run", ID: 1 },
       ],
       ...[undefined, -1, 1.5, "1"].map((Replicas) => ({ Kind: "scale", ID: "s1", Replicas })),
-      ...["rollback-stack", "cancel", "kill-jobs"].map((Kind) => ({ Kind, ID: "shop" })),
+      ...["rollback-stack", "cancel", "kill-jobs", "promote"].map((Kind) => ({ Kind, ID: "shop" })),
+      ...[undefined, -1, 101, "1"].map((Percent) => ({ Kind: "change-share", ID: "shop", To: 7, Percent })),
     ];
     for (const action of actions)
       assert.throws(() => parseAction(action), /unknown|number/, JSON.stringify(action));
@@ -129,6 +143,11 @@ describe("a dashboard action", () => {
         { Services: [], ...change },
       ],
     ),
+    [
+      { Kind: "promote", ID: "shop", To: 7 },
+      "GET /creel/deployments",
+      [{ Number: 7, Canary: { ...CANARY, Percent: 0 } }],
+    ],
     [{ Kind: "drain", ID: "n1" }, "GET /nodes/:id", { ID: "n1", Version: { Index: 9 } }],
     [{ Kind: "drain", ID: "n1" }, "POST /creel/plan", { Services: [{ ID: "db", Counts: { wait: 1 } }] }],
     [{ Kind: "restart", ID: "s1" }, "GET /services/:id", { ...SERVICE, Version: { Index: 9 } }],
@@ -155,6 +174,23 @@ describe("a dashboard action", () => {
     ];
     assert.equal((await apply(action, Version)).Deployment, 8);
   });
+
+  for (const Kind of ["promote", "change-share", "rollback-canary"])
+    it(`${Kind} is refused once its canary is promoted or replaced, but not for new figures`, async () => {
+      const action = { Kind, ID: "shop", To: 7, Percent: 50 };
+      const { Version } = await plan(action);
+      for (const State of ["promoted", "ended"]) {
+        api.answers["GET /creel/deployments"] = [
+          { Number: 8, Canary: CANARY },
+          { Number: 7, Canary: { ...CANARY, State } },
+        ];
+        await assert.rejects(apply(action, Version), new RegExp(`deployment 7 (was )?${State}`));
+      }
+      assert.deepEqual(api.changes, []);
+      const Services = [{ Name: "web", New: { Requests: 5, Errors: 0 } }];
+      api.answers["GET /creel/deployments"] = [{ Number: 7, Canary: { ...CANARY, Services } }];
+      assert.equal((await apply(action, Version)).Deployment, 7);
+    });
 
   it("on a service sends the version of its plan, so that the leader refuses an outdated one", async () => {
     api.answers["POST /services/:id/update"] = { Warnings: ["no room"] };

@@ -16,6 +16,9 @@ export const TITLES: Record<Action["Kind"], string> = {
   restart: "Restart",
   rollback: "Roll back",
   "rollback-stack": "Roll back",
+  promote: "Promote",
+  "change-share": "Change share",
+  "rollback-canary": "Roll back",
   cancel: "Cancel deployment",
   "kill-jobs": "Kill jobs",
   run: "Run",
@@ -24,6 +27,13 @@ export const TITLES: Record<Action["Kind"], string> = {
   activate: "Activate",
   backup: "Back up",
   restore: "Restore",
+};
+/** The number that an action asks for. */
+const NUMBER_FIELDS: Partial<
+  Record<Action["Kind"], { key: "Replicas" | "Percent"; label: string; step: number; max?: number }>
+> = {
+  scale: { key: "Replicas", label: "Replicas", step: 1 },
+  "change-share": { key: "Percent", label: "Percent of the visitors", step: 0.01, max: 100 },
 };
 const TYPING_MS = 200;
 
@@ -56,7 +66,8 @@ function usePlan(action: Action, attempt: number): Planned & { isCurrent: boolea
 
 export function ActionDialog({ action: first, name, close }: ActionProps & { close(): void }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [replicas, setReplicas] = useState(String(first.Replicas ?? ""));
+  const field = NUMBER_FIELDS[first.Kind];
+  const [typed, setTyped] = useState(String((field && first[field.key]) ?? ""));
   const [Snapshot, setSnapshot] = useState<string>();
   const [answers, setAnswers] = useState<RollbackAnswers>({});
   const [attempt, setAttempt] = useState(0);
@@ -67,7 +78,7 @@ export function ActionDialog({ action: first, name, close }: ActionProps & { clo
     ...first,
     ...answers,
     Snapshot,
-    ...(Kind === "scale" && { Replicas: Number(replicas || -1) }),
+    ...(field && { [field.key]: Number(typed || -1) }),
   };
   const planned = usePlan(action, attempt);
   const applied = outcome?.applied;
@@ -84,9 +95,10 @@ export function ActionDialog({ action: first, name, close }: ActionProps & { clo
       const Warnings = result.Warnings.filter((warning) => !planned.Plan?.Warnings.includes(warning));
       if (Warnings.length > 0 || result.Procedure || result.Operations)
         setOutcome({ applied: { ...result, Warnings } });
-      else if (result.Deployment && dialog.current)
-        location.hash = href("deployments", ID, String(result.Deployment));
-      else dialog.current?.close();
+      else if (dialog.current) {
+        if (result.Deployment) location.hash = href("deployments", ID, String(result.Deployment));
+        dialog.current.close();
+      }
     } catch (error) {
       const { message, status } = error as ApiError;
       // Only an outdated plan is replaced. After another error the action may have been applied, and its plan works once.
@@ -104,17 +116,18 @@ export function ActionDialog({ action: first, name, close }: ActionProps & { clo
         <h2 id="action-title">
           {TITLES[Kind]} {name}
         </h2>
-        {Kind === "scale" && (
+        {field && (
           <label class="field">
-            Replicas
+            {field.label}
             <input
               type="number"
               min="0"
-              step="1"
+              max={field.max}
+              step={field.step}
               required
               disabled={outcome?.isBusy || applied !== undefined}
-              value={replicas}
-              onInput={(event) => setReplicas(event.currentTarget.value)}
+              value={typed}
+              onInput={(event) => setTyped(event.currentTarget.value)}
             />
           </label>
         )}

@@ -1,8 +1,10 @@
 import type { Deployment, DeploymentStep, Loss, StackChange } from "@creel/shared/api/stacks";
+import { isOpen } from "@creel/shared/canary-texts";
 import { href } from "../address.ts";
 import { mayChange, serviceNamed } from "../cluster.ts";
 import { duration, explained } from "../format.ts";
 import { Card, Empty, Facts, Note, Page, ReadOnly, Time } from "../parts/basics.tsx";
+import { CanaryCard } from "../parts/canary.tsx";
 import { NONE, ServiceLink, stateColumn } from "../parts/columns.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -15,11 +17,12 @@ const SITES = {
   failing: "still failing after the rollback",
 };
 
-function stepState({ State, Changes, Ready }: DeploymentStep, { EndedAt }: Deployment): string {
+function stepState({ State, Changes, Ready }: DeploymentStep, { EndedAt, Canary }: Deployment): string {
   if (State === "undone") return "rolled back";
   if (State === "failed" || State === "skipped") return State;
   if (State === "done") return Changes ? "completed" : "unchanged";
   if (EndedAt) return State === "running" ? "interrupted" : "not started";
+  if (State === "running" && Ready && isOpen(Canary)) return "canary";
   return State === "running" ? (Ready ? "on probation" : "in progress") : "waiting";
 }
 
@@ -78,7 +81,7 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
       </Page>
     );
   }
-  const { Author, CreatedAt, Steps, Changes, Losses, Warnings } = deployment;
+  const { Author, CreatedAt, Steps, Changes, Losses, Canary, Warnings } = deployment;
   return (
     <Page
       title={`${stack} #${deployment.Number}`}
@@ -98,6 +101,7 @@ export function DeploymentView({ stack, number }: { stack: string; number: strin
       {[...new Set(Warnings)].map((warning) => (
         <Note key={warning}>{explained(warning)}</Note>
       ))}
+      {Canary && <CanaryCard stack={stack} number={deployment.Number} canary={Canary} />}
       <Card title="Details">
         <Details deployment={deployment} />
       </Card>

@@ -1,24 +1,27 @@
 import type { Deployment } from "@creel/shared/api/stacks";
+import { isOpen, shareText } from "@creel/shared/canary-texts";
 import { commitText, shortCommit } from "@creel/shared/commit";
 import { href } from "../address.ts";
 import { cluster, isJob, mayChange } from "../cluster.ts";
 import { explained } from "../format.ts";
 import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, filterBySearch, Note, Page, Search, Time } from "../parts/basics.tsx";
+import { OpenCanaries } from "../parts/canary.tsx";
 import { NONE, stateColumn } from "../parts/columns.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { useRead } from "../use-read.ts";
 
 const MAX_CHANGES = 4;
 
-function changeLines({ Changes, RollbackTo, Steps, State, Waiting }: Deployment): string[] {
+function changeLines({ Changes, RollbackTo, Steps, State, Waiting, Canary }: Deployment): string[] {
   const changes = Changes.map(
     ({ Name, Action, Details, Keys = Details }) => `${Name}: ${Keys.join(", ") || `${Action}d`}`,
   );
   const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
   const done = Steps.filter((step) => step.State === "done").length;
   return [
-    ...(State === "running" ? [`${done} of ${Steps.length} services are done`] : []),
+    ...(Canary ? [`its canary ${shareText(Canary)}`] : []),
+    ...(State === "running" && !isOpen(Canary) ? [`${done} of ${Steps.length} services are done`] : []),
     ...(Waiting ? [`waiting: ${Waiting}`] : []),
     ...(RollbackTo ? [`rollback to deployment ${RollbackTo}`] : []),
     ...changes.slice(0, MAX_CHANGES),
@@ -27,7 +30,8 @@ function changeLines({ Changes, RollbackTo, Steps, State, Waiting }: Deployment)
 }
 
 /** Avoids the state `running`, which would be shown in green like a running service. */
-export function deploymentState({ State, Cancelled }: Deployment): string {
+export function deploymentState({ State, Cancelled, Canary }: Deployment): string {
+  if (isOpen(Canary)) return "canary";
   return Cancelled ? "cancelled" : State === "running" ? "in progress" : State;
 }
 
@@ -71,15 +75,17 @@ function hasRunningJob({ Steps }: Deployment): boolean {
   );
 }
 
-/** Buttons that cancel a deployment, or restore a completed one that has been superseded. */
+/** Buttons that cancel a deployment, or restore a completed one that has been superseded. A canary has its own, on its card. */
 export function DeploymentActions({ deployment, all }: { deployment: Deployment; all: Deployment[] }) {
   if (!mayChange(deployment)) return null;
-  const { Stack: ID, Number: To, State, EndedAt } = deployment;
+  const { Stack: ID, Number: To, State, EndedAt, Canary } = deployment;
   const isEarlier = all.some((each) => each.Stack === ID && each.Number > To);
   return (
     <>
       {State === "completed" && isEarlier && <RollBack to={deployment} />}
-      {!EndedAt && <ActionButton action={{ Kind: "cancel", ID, To }} name={`${ID} #${To}`} />}
+      {!EndedAt && !isOpen(Canary) && (
+        <ActionButton action={{ Kind: "cancel", ID, To }} name={`${ID} #${To}`} />
+      )}
       {hasRunningJob(deployment) && (
         <ActionButton action={{ Kind: "kill-jobs", ID, To }} name={`of ${ID} #${To}`} />
       )}
@@ -108,6 +114,7 @@ export function DeploymentsView() {
       subtitle="The last ten of each stack"
       tools={<Search label="Filter deployments" />}
     >
+      <OpenCanaries />
       <Deployments />
     </Page>
   );

@@ -3,6 +3,7 @@ import { href } from "../address.ts";
 import { cluster, isLive } from "../cluster.ts";
 import { count, plural, sentence } from "../format.ts";
 import { Card, Meter, Page } from "../parts/basics.tsx";
+import { OpenCanaries } from "../parts/canary.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
@@ -39,6 +40,7 @@ export function OverviewView() {
         </div>
       )}
       <Problems all={found} />
+      <OpenCanaries />
       {Risks.length > 0 && (
         <Card title="Risks">
           <ul class="why">

@@ -5,6 +5,7 @@ import { href } from "../address.ts";
 import { cluster } from "../cluster.ts";
 import { plural } from "../format.ts";
 import { Card, Empty, filterBySearch, Page, Search } from "../parts/basics.tsx";
+import { OpenCanaries } from "../parts/canary.tsx";
 import { nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/columns.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
@@ -81,6 +82,7 @@ export function StackView({ name }: { name: string }) {
   return (
     <Page title={name} parent="Stacks" state={stack?.State} subtitle={subtitle}>
       <Problems all={own} />
+      <OpenCanaries stack={name} />
       {stack && (
         <>
           <Plots title="Usage" of={{ stack: name }} />

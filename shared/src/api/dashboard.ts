@@ -79,6 +79,9 @@ export interface Action {
     | "restart"
     | "rollback"
     | "rollback-stack"
+    | "promote"
+    | "change-share"
+    | "rollback-canary"
     | "cancel"
     | "kill-jobs"
     | "run"
@@ -93,8 +96,10 @@ export interface Action {
   From?: string;
   /** The id of the backup to restore; absent: the newest data. */
   Snapshot?: string;
-  /** The number of the deployment to roll back to, or to cancel. */
+  /** The number of the deployment to roll back to, to cancel, or of a canary. */
   To?: number;
+  /** A canary's new share of the visitors. */
+  Percent?: number;
   /** What a stack's rollback does with the values that have changed since. */
   Values?: "keep" | "restore";
   /** The names of the losses that a stack's rollback may cause. */
@@ -121,6 +126,6 @@ export interface AppliedChange {
   Procedure?: string;
   /** The ids of backups or restores. */
   Operations?: string[];
-  /** The number of a stack's new deployment. */
+  /** The number of the deployment that it has started or changed. */
   Deployment?: number;
 }
