@@ -49,7 +49,7 @@ describe("the production checklist", () => {
     const repository = { location, password: "p", keyId: "", env: {}, sshKey: "", sshKnownHosts: "" };
     cluster.apply(write([BACKUP_CONFIGS.put({ ...defaultConfig(cluster.now), repository })]));
   };
-  const risks = () => risksOf(cluster.view, FEATURES);
+  const risks = () => risksOf(cluster.view, FEATURES, cluster.now);
   const kinds = () =>
     risks()
       .map(({ Kind }) => Kind)

@@ -7,6 +7,7 @@ export const RISK_KINDS = [
   "overlapping-network",
   "full-network",
   "ineffective-setting",
+  "forgotten-canary",
   "no-failover",
   "standby-pause",
   "data-shrunk",

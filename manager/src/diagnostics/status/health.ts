@@ -71,7 +71,7 @@ export function healthOf(context: StatusContext, raft: RaftHealth): Health {
 
 /** With `Unconfirmed`, the state may be out of date, so nothing counts as healthy but the managers that respond. */
 export function statusOf(
-  { view, sources, raft, services, problems }: Health,
+  { view, now, sources, raft, services, problems }: Health,
   Unconfirmed?: Unconfirmed,
 ): ClusterStatus {
   const nodes = view.nodes().filter((node) => !hasLeft(node));
@@ -107,7 +107,7 @@ export function statusOf(
       sum(({ replicas }) => replicas.unreported),
     ),
     Problems: problems.slice(0, MAX_PROBLEMS).map(toProblem),
-    Risks: risksOf(view, sources),
+    Risks: risksOf(view, sources, now),
     ...(canaries.length > 0 && { Canaries: canaries }),
   };
 }

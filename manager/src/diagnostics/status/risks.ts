@@ -1,6 +1,7 @@
 // A risk means that nothing is wrong yet, but one ordinary event would stop the cluster or lose data. Risks raise no alerts.
 
 import type { Risk } from "@creel/shared/api/status";
+import type { Millis } from "@creel/shared/clock";
 import { hostnameOf } from "@creel/shared/node-name";
 import { acceptedRisksIn, policyOf } from "@creel/shared/policy";
 import { formatCidr, hasLeft, overlaps, parseCidr, rangesOf, type StoreView } from "../../state/store/mod.ts";
@@ -12,8 +13,8 @@ import type { StatusSource } from "./services.ts";
 const MAX_RISKS = 50;
 
 /** Runs all checks for risks, and leaves out those that the cluster or their service accepts. */
-export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk[] {
-  const ofFeatures = sources.flatMap((source) => source.risks?.(view) ?? []);
+export function risksOf(view: StoreView, sources: readonly StatusSource[], now: Millis): Risk[] {
+  const ofFeatures = sources.flatMap((source) => source.risks?.(view, now) ?? []);
   return [
     ...twoManagers(view),
     ...sharedHostnames(view),

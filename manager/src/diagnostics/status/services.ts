@@ -2,6 +2,7 @@ import { minOf, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Risk } from "@creel/shared/api/status";
+import type { Millis } from "@creel/shared/clock";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
 import { isStablyAsleep, updatePlanOf } from "../../state/feature-state/mod.ts";
@@ -55,7 +56,7 @@ export interface StatusSource extends CauseSource {
   /** Problems that are listed before the services' problems, which they may have caused. */
   firstProblems?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
   problems?(context: DiagnosticContext, services: ServiceHealth[]): DetectedProblem[];
-  risks?(view: StoreView): Risk[];
+  risks?(view: StoreView, now: Millis): Risk[];
   servicesOnHold?(view: StoreView): ServiceHold[];
   /** Overrides the default assessment, for a service whose health is not measured by running replicas. */
   assess?(context: DiagnosticContext, service: Service, verdict: Verdict): HealthAssessment | undefined;

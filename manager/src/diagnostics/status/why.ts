@@ -5,7 +5,7 @@ import type { Health } from "./health.ts";
 import { risksOf } from "./risks.ts";
 
 /** Adds the problems and risks that `creel status` reports for the object and its routes, skipping duplicates. */
-export function withStatus(why: Why, { view, sources, problems: detected }: Health): Why {
+export function withStatus(why: Why, { view, now, sources, problems: detected }: Health): Why {
   const concerns = ({ Kind, ID }: Subject): boolean =>
     ID === why.id && (Kind === why.kind || Kind === "route");
   const problems = detected
@@ -13,7 +13,7 @@ export function withStatus(why: Why, { view, sources, problems: detected }: Heal
     .flatMap(({ Summary, causes, since }) =>
       [Summary, ...causes()].map((text) => newCause("problem", since, text)),
     );
-  const risks = risksOf(view, sources)
+  const risks = risksOf(view, sources, now)
     .filter(({ Subject }) => concerns(Subject))
     .map(({ Summary }) => newCause("risk", 0, Summary));
   const causes: WhyCause[] = [...why.causes];

@@ -3,6 +3,7 @@ import { withWrites } from "../../control/proposal.ts";
 import { changeRunState, restartReplica } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { promoteCanary } from "./canary/promote.ts";
+import { forgottenCanaries } from "./canary/risks.ts";
 import { cancelDeployments } from "./cancel.ts";
 import { cleanup, leftovers } from "./deployments/cleanup.ts";
 import { deployments } from "./deployments/loop.ts";
@@ -52,5 +53,6 @@ export const stacks = {
   serviceCauses: deploymentCauses,
   firstProblems: deploymentProblems,
   problems: exitedServerProblems,
+  risks: forgottenCanaries,
   serve: nodeResourceQueries,
 } satisfies ManagerFeature;

@@ -178,6 +178,7 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
 
 const RISKS: Record<RiskKind, string> = {
   "two-managers": "the cluster has two managers, and loses quorum if either fails",
+  "forgotten-canary": "a [canary](../deploy/canary.md) has waited a day for its promotion",
   "no-failover": "a service with `creel.failover` would not [fail over](../data/failover.md)",
   "ineffective-setting":
     "a label or a compose key [has no effect](service-policy.md#settings-without-effect)",
