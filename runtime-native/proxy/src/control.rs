@@ -3,6 +3,7 @@
 use crate::lock;
 use crate::server::accept;
 use crate::state::proxy::Proxy;
+use crate::state::route::CANARY_SUFFIX;
 use crate::system::sockets::HANDOVER;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -139,7 +140,7 @@ fn status(proxy: &Proxy) -> Value {
         .routes
         .iter()
         // not those of the proxy's own requests
-        .filter(|(_, route)| !route.config.host.is_empty())
+        .filter(|(id, route)| !route.config.host.is_empty() && !id.ends_with(CANARY_SUFFIX))
         .filter_map(|(id, route)| route.state.metrics.report(id));
     let failures = table.upstreams.values().filter_map(|upstream| upstream.failure());
     let visits = table.upstreams.values().filter_map(|upstream| upstream.visits());
@@ -147,7 +148,10 @@ fn status(proxy: &Proxy) -> Value {
     let now = Instant::now();
     let targets = table.routes.values().flat_map(|route| &route.targets);
     let ejected = targets.filter(|it| !it.standby && it.health.is_reported(now));
+    let services = table.services.iter();
+    let canaries = services.filter_map(|(id, service)| service.canary.as_ref()?.report(id, now));
     json!({
+        "canaries": canaries.collect::<Vec<_>>(),
         "tasks": tasks.collect::<Vec<_>>(),
         "ejected": ejected.filter_map(|it| it.task.to_str().ok()).collect::<BTreeSet<_>>(),
         "retired": *proxy.retired.borrow(),

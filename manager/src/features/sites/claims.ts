@@ -6,9 +6,11 @@ import type { Plan } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Maintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { DASHBOARDS, dashboardOf } from "@creel/shared/kinds/dashboard";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf } from "@creel/shared/policy";
-import { type ChangeSet, hasChangesOf, perView, type StoreView } from "../../state/store/mod.ts";
+import { updatePlanOf } from "../../state/feature-state/mod.ts";
+import { type ChangeSet, changesOf, hasChangesOf, perView, type StoreView } from "../../state/store/mod.ts";
 import { dashboardService, isDashboard } from "./dashboard-route.ts";
 
 export const HTTP_PORT = 80;
@@ -18,6 +20,8 @@ export const HTTPS_PORT = 443;
 export interface Claim {
   route: LabelledRoute;
   service: Service;
+  /** Set if only the old version beside a canary has the route: that version's spec. */
+  oldSpec?: ServiceSpec;
 }
 
 /** The routes of a cluster. */
@@ -45,6 +49,14 @@ export const claimsOf = perView((view): Claims => {
       else served.set(route.id, { route, service });
     }
   }
+  // a canary must not take a route from the old version's visitors
+  for (const { id, plan } of view.list(ROLLOUTS)) {
+    const service = plan.canary && view.service(id);
+    if (!service || !updatePlanOf(view, service).canary) continue;
+    for (const route of policyOf(service.previousSpec).routes)
+      if (!served.has(route.id) && route.host !== dashboard?.host)
+        served.set(route.id, { route, service, oldSpec: service.previousSpec });
+  }
   return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
 });
 
@@ -57,9 +69,16 @@ export function maintenanceOf(view: StoreView, { route, service }: Claim): Maint
   return record?.serviceId === service.id ? record : undefined;
 }
 
-/** Whether the dashboard's address has changed, or the spec of a service that has or had routes. */
+/** Whether a canary has begun or ended, or has another share. */
+export function canariesChanged(changes: ChangeSet): boolean {
+  return [...changesOf(ROLLOUTS, changes)].some(
+    ({ before, after }) => !isDeepStrictEqual(before?.plan.canary, after?.plan.canary),
+  );
+}
+
+/** Whether the dashboard's address has changed, or a canary, or the spec of a service that has or had routes. */
 export function routesChanged(changes: ChangeSet): boolean {
-  if (hasChangesOf(changes, DASHBOARDS)) return true;
+  if (hasChangesOf(changes, DASHBOARDS) || canariesChanged(changes)) return true;
   for (const { before, after } of changes.services.values()) {
     const hasRoutes = policyOf(before?.spec).routes.length + policyOf(after?.spec).routes.length > 0;
     if (hasRoutes && before?.spec !== after?.spec) return true;

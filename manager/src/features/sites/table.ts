@@ -15,7 +15,12 @@ import { ANY_HOST, policyOf } from "@creel/shared/policy";
 import { nodeAddress } from "../../cluster/grpc/addresses.ts";
 import { holdSeconds } from "../../orchestration/loops/connection-holds.ts";
 import { affectedLostTasks, candidateTasks } from "../../orchestration/loops/lost-tasks.ts";
-import { backendsInSleep, replannedServices, updatePlanOf } from "../../state/feature-state/mod.ts";
+import {
+  backendsInSleep,
+  canarySplit,
+  replannedServices,
+  updatePlanOf,
+} from "../../state/feature-state/mod.ts";
 import { ServiceBackends, tasksOf } from "../../state/serving/backends.ts";
 import { hasMembers } from "../../state/serving/members.ts";
 import {
@@ -30,8 +35,9 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import { proxyCanaryOf } from "./canaries.ts";
 import { certificateOf } from "./certificates.ts";
-import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
+import { canariesChanged, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
 import { dashboardBackends, isDashboard } from "./dashboard-route.ts";
 import { probeOf } from "./name-check.ts";
 import { routeOf, rulesOf } from "./proxy-route.ts";
@@ -77,7 +83,7 @@ export class RoutingTable {
     const { served, byHost } = claimsOf(view);
     for (const [id, claim] of served) {
       const { route, service } = claim;
-      const { users } = secretsOf(view, service.spec, route);
+      const { users } = secretsOf(view, claim.oldSpec ?? service.spec, route);
       const rules = rulesOf(view, claim);
       put(`route/${id}`, [route, users, rules], () => ({
         $case: "route",
@@ -90,7 +96,10 @@ export class RoutingTable {
         put(`backends/${service.id}`, [], () => ({ $case: "backends", value: dashboardBackends(view) }));
       else
         for (const each of [service, ...callees])
-          put(`backends/${each.id}`, [each], () => ({ $case: "backends", value: backendsOf(each, view) }));
+          put(`backends/${each.id}`, [each, JSON.stringify(proxyCanaryOf(view, each))], () => ({
+            $case: "backends",
+            value: backendsOf(each, view),
+          }));
     }
     for (const host of new Set([...byHost.keys(), ANY_HOST])) {
       const { chain, key } = certificateOf(view, host)?.signed ?? {};
@@ -128,7 +137,8 @@ export class RoutingTable {
 }
 
 function concernsRoutes(changes: ChangeSet): boolean {
-  if (changes.services.size + changes.secrets.size + changes.nodes.size > 0) return true;
+  if (changes.services.size + changes.secrets.size + changes.nodes.size > 0 || canariesChanged(changes))
+    return true;
   return hasChangesOf(
     changes,
     HTTP_SETTINGS,
@@ -144,18 +154,21 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
   const serving = tasksOf(new ServiceBackends(service, candidateTasks(view, service)).ofRoutes());
   const { counting, keptTask, abort } = updatePlanOf(view, service);
-  const active = new Set(serving);
+  const canary = proxyCanaryOf(view, service);
+  const isSplit = Boolean(canary?.version);
+  const active = new Set([...serving, ...(canarySplit(view, service)?.tasks ?? [])]);
   const hasReadyBackends = serving.length > 0 && serving.every(acceptsTraffic);
   // in a service with members, tasks that get no traffic must not even be listed as out of rotation
   const listsOutOfRotation = hasReadyBackends && !abort && !hasMembers(service);
-  const listed = listsOutOfRotation ? records.filter(acceptsTraffic) : serving;
+  const listed = listsOutOfRotation ? records.filter(acceptsTraffic) : [...active];
   const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
   const ports = listed.every(isNew) ? {} : earlierPorts(service);
   const tasks = listed.map(
     (task): ProxyBackend => ({
       id: task.id,
       nodeId: task.nodeId,
-      onProbation: counting !== 0 && isNew(task),
+      // nothing that a canary fails at is retried on the old version
+      onProbation: counting !== 0 && !isSplit && isNew(task),
       ports: isNew(task) ? {} : ports,
       version: task.specVersion,
       ...(!active.has(task) && { standby: true, assetsOnly: task.id === keptTask }),
@@ -171,6 +184,7 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
     probation: counting || 1,
     holdSeconds: awaited ? holdSeconds(service) : 0,
     ...backendsInSleep(view, service),
+    ...(canary && { canary }),
   };
 }
 

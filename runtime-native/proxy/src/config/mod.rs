@@ -57,6 +57,8 @@ pub struct Route {
     pub h2c: bool,
     pub http2: Option<bool>,
     pub eject: Option<bool>,
+    #[serde(default)]
+    pub skips_canary: bool,
     pub sticky: bool,
     pub basic_auth: bool,
     pub users: Vec<User>,
@@ -115,6 +117,17 @@ pub struct Backends {
     #[serde(default)]
     pub sleep: u64,
     pub wake_failure: Option<Unwoken>,
+    pub canary: Option<Canary>,
+}
+
+#[derive(Clone, Deserialize)]
+pub struct Canary {
+    pub id: String,
+    pub percent: f64,
+    pub secret: String,
+    pub cookie: String,
+    pub domains: Vec<String>,
+    pub version: u64,
 }
 
 #[derive(Deserialize)]

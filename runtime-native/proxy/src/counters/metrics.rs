@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// `LATENCY_BOUNDS` of shared/src/api/http-routes.ts, in milliseconds.
 const BOUNDS: [u64; 12] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
 /// A client that leaves sooner may just have clicked on something else.
-const PATIENCE: Duration = Duration::from_secs(5);
+pub const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct Responses {
@@ -35,6 +35,19 @@ impl Responses {
 
     pub fn is_empty(&self) -> bool {
         self.classes.iter().all(|count| count.load(Relaxed) == 0)
+    }
+
+    /// `VersionCounts` in probation.proto.
+    pub fn report_sum<'a>(parts: impl Iterator<Item = &'a Self> + Clone) -> Value {
+        let sum =
+            |of: &dyn Fn(&Self) -> &AtomicU64| parts.clone().map(|it| of(it).load(Relaxed)).sum::<u64>();
+        let latencies: Vec<_> = (0..=BOUNDS.len()).map(|i| sum(&|it| &it.latencies[i])).collect();
+        json!({
+            "requests": latencies.iter().sum::<u64>(),
+            "errors": sum(&|it| &it.classes[4]),
+            "latencies": latencies,
+            "latencySeconds": sum(&|it| &it.microseconds) as f64 / 1e6,
+        })
     }
 
     /// A `ResponseMetrics` of the REST API.

@@ -5,3 +5,4 @@ pub mod clients;
 pub mod connections;
 pub mod metrics;
 pub mod probation;
+pub mod window;

@@ -117,7 +117,7 @@ pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &mut PickOptions) -
 }
 
 fn current(proxy: &Proxy, route: &Route) -> Option<Arc<Route>> {
-    proxy.table().routes.get(route.id.to_str().ok()?).cloned()
+    proxy.table().route(&route.id).cloned()
 }
 
 fn is_asleep(route: &Route) -> bool {

@@ -16,16 +16,25 @@ use tokio::time::{Instant, timeout};
 /// A version that hangs must not hold up the other one's 404.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-pub fn applies(route: &Route, Forwarding { request, upgrade, .. }: &Forwarding) -> bool {
-    route.has_two_versions
-        && matches!(*request.method(), Method::GET | Method::HEAD)
-        && upgrade.is_none()
-        && request.body().progress().is_none()
+/// The route for a second attempt, if the request may get one. `other` is the version that the visitor of a canary's service does not
+/// get. It only supplies assets, for a page that was loaded before the share was raised, or through a CDN.
+pub fn route_for<'a>(
+    route: &'a Arc<Route>,
+    other: Option<&'a Arc<Route>>,
+    Forwarding { request, upgrade, .. }: &Forwarding,
+) -> Option<&'a Arc<Route>> {
+    let other = other.filter(|_| is_asset(request.uri().path()));
+    other.or(route.has_two_versions.then_some(route)).filter(|_| {
+        matches!(*request.method(), Method::GET | Method::HEAD)
+            && upgrade.is_none()
+            && request.body().progress().is_none()
+    })
 }
 
 pub async fn forward(
     proxy: &'static Proxy,
     route: &Arc<Route>,
+    second_route: &Arc<Route>,
     first: Forwarding,
     hints: Option<&Arc<Hints>>,
 ) -> Answer {
@@ -49,7 +58,7 @@ pub async fn forward(
         (other.status().is_success() || other.status() == StatusCode::NOT_MODIFIED)
             && !is_missing(other, is_code)
     };
-    let other = timeout(TIMEOUT, send::forward(proxy, route, second, None)).await;
+    let other = timeout(TIMEOUT, send::forward(proxy, second_route, second, None)).await;
     other.ok().filter(is_found).unwrap_or(answer)
 }
 

@@ -15,7 +15,6 @@ use crate::response::call::GrpcCall;
 use crate::response::download::{Download, ServedBy};
 use crate::state::proxy::Proxy;
 use crate::state::route::Route;
-use crate::state::table::Table;
 use crate::upstream::{Lease, Sender, Upstream};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderValue, SET_COOKIE, TRANSFER_ENCODING, UPGRADE};
@@ -226,16 +225,15 @@ pub async fn forward(
         };
     }
     let table = proxy.table();
-    let targets = current(&table, route).map_or(&[][..], |route| &route.targets);
+    let targets = table.route(&route.id).map_or(&[][..], |route| &route.targets);
     no_task(targets.iter().find(|target| !target.upstream.is_usable()))
 }
 
-fn current<'a>(table: &'a Table, route: &Route) -> Option<&'a Arc<Route>> {
-    table.routes.get(route.id.to_str().ok()?)
-}
-
 fn is_withdrawn(proxy: &Proxy, route: &Route, task: &HeaderValue) -> bool {
-    current(&proxy.table(), route).is_some_and(|route| route.targets.iter().all(|target| target.task != task))
+    proxy
+        .table()
+        .route(&route.id)
+        .is_some_and(|route| !route.has_task(task))
 }
 
 /// Reads what another proxy says with its answer. `substitute` is set if it has chosen another task.

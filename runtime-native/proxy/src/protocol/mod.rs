@@ -1,6 +1,7 @@
 //! The parts of a request, independent of routes and tasks.
 
 pub mod assets;
+pub mod caching;
 #[cfg(test)]
 mod fuzz;
 pub mod headers;

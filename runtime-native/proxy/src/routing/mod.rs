@@ -6,3 +6,4 @@ mod redirects;
 pub mod request;
 mod rules;
 mod visit;
+pub mod visitor;

@@ -1,5 +1,6 @@
 //! Counts a client's request for its route, and logs it.
 
+use crate::counters::window::Uncounted;
 use crate::protocol::assets::is_asset;
 use crate::protocol::outcome::Outcome;
 use crate::response::answers::Cause;
@@ -23,10 +24,15 @@ pub struct Record {
     pub route: Option<Arc<Route>>,
     pub cause: Option<Cause>,
     pub served_by: Option<ServedBy>,
+    /// During a canary, the request also counts for its visitor's version.
+    pub for_version: Option<Uncounted>,
 }
 
 impl Record {
     pub fn write(self, proxy: &Proxy, outcome: Outcome) {
+        if let Some(request) = self.for_version {
+            request.count(outcome.status, outcome.is_error(), self.took);
+        }
         let (route, cause) = (self.route.as_ref(), self.cause.as_ref());
         // A wildcard's route is watched for errors also while some of its hosts are in maintenance.
         if let Some(route) = route.filter(|_| cause.is_none_or(|it| it.code != MAINTENANCE)) {

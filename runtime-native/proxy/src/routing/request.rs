@@ -15,6 +15,7 @@ use crate::protocol::{headers, urls};
 use crate::response::answers::{self, Answer, Cause};
 use crate::routing::record::Record;
 use crate::routing::visit::Visit;
+use crate::routing::visitor::Visitor;
 use crate::state::auth::Verdict;
 use crate::state::proxy::Proxy;
 use crate::state::readiness;
@@ -91,14 +92,20 @@ async fn from_peer(
     let Some(((id, task, hops), authority)) = fields else {
         return answers::bad_request("The request names no route.\n");
     };
-    let find = |table: &Table| table.routes.get(id.to_str().ok()?).cloned();
+    let find = |table: &Table| table.route(&id).cloned();
     let Some(route) = proxy.wait_for(arrived + ROUTE_WAIT, find).await else {
         return no_task(None);
     };
+    // The other proxy may know of a promotion before this one does.
+    let route = route
+        .canary
+        .as_ref()
+        .filter(|it| it.has_task(&task))
+        .unwrap_or(&route);
     // The first proxy leaves it only in its own requests to the authentication.
     let credentials = head.headers.remove(PROXY_AUTHORIZATION);
     let mut forwarding = prepare(
-        &route,
+        route,
         exchange,
         head,
         body,
@@ -107,7 +114,7 @@ async fn from_peer(
     let fields = forwarding.request.headers_mut();
     fields.insert(HOST, authority);
     fields.extend(credentials.map(|it| (PROXY_AUTHORIZATION, it)));
-    let mut answer = forward(proxy, &route, forwarding, hints).await;
+    let mut answer = forward(proxy, route, forwarding, hints).await;
     let substitute = answer.body_mut().served_by.take().filter(|it| it.task != task);
     match substitute.and_then(|it| it.to_field()) {
         Some(field) => answer.headers_mut().insert(headers::SERVED_BY, field),
@@ -122,7 +129,7 @@ async fn from_client(
     request: Request<RequestBody>,
     hints: Option<&Arc<Hints>>,
 ) -> Answer {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let arrived = Instant::now();
     if head.method == Method::CONNECT {
         let answer = answers::bad_request("This reverse proxy does not support CONNECT.\n");
@@ -149,6 +156,9 @@ async fn from_client(
         );
         (find_route(&table, &head, &host), origin)
     };
+    let canary = found.as_ref().ok().and_then(|it| it.service.canary.as_ref());
+    let mut visitor = canary.map(|it| Visitor::of(it, &mut head, origin.client, origin.is_secure));
+    let mut for_version = None;
     let (method, uri) = (head.method.clone(), head.uri.clone());
     let (mut answer, route, served_by) = match found {
         Err(answer) => (*answer, None, None),
@@ -156,8 +166,15 @@ async fn from_client(
             let rules = route.config.rules.as_deref();
             let mut ruled =
                 rules.map(|rules| (rules, Box::new(Visit::new(&head, &host, &authority, &origin))));
-            let pending = route.state.metrics.begin(arrived, body.is_upload());
+            let is_upload = body.is_upload();
+            let pending = route.state.metrics.begin(arrived, is_upload);
             let mut answer = 'answer: {
+                if let Some(answer) = visitor
+                    .as_mut()
+                    .and_then(|it| it.redirect(route.config.https, &head, &host))
+                {
+                    break 'answer answer;
+                }
                 if let Some(refusal) = check(&route, exchange, &head, &body, &host, &origin) {
                     break 'answer refusal;
                 }
@@ -182,16 +199,21 @@ async fn from_client(
                 if let Some(answer) = redirect(&route, &uri) {
                     break 'answer answer;
                 }
-                if fallback::applies(&route, &forwarding) {
-                    break 'answer Box::pin(fallback::forward(proxy, &route, forwarding, hints)).await;
+                let (own, other) = visitor.as_mut().map_or((&route, None), |it| it.choose(&route));
+                for_version = visitor.as_ref().and_then(|it| it.begin_count(arrived, is_upload));
+                if let Some(second) = fallback::route_for(own, other, &forwarding) {
+                    break 'answer Box::pin(fallback::forward(proxy, own, second, forwarding, hints)).await;
                 }
-                forward(proxy, &route, forwarding, hints).await
+                forward(proxy, own, forwarding, hints).await
             };
             pending.finish();
             // An error page replaces the body.
             let served_by = answer.body_mut().served_by.take();
             if let Some((rules, visit)) = ruled {
                 answer = Box::pin(rules.finish(proxy, visit, answer)).await;
+            }
+            if let Some(visitor) = visitor {
+                visitor.finish(&host, answer.headers_mut());
             }
             (answer, Some(route), served_by)
         }
@@ -205,6 +227,7 @@ async fn from_client(
         route,
         cause: answer.extensions_mut().remove(),
         served_by,
+        for_version,
     };
     match &mut answer.body_mut().call {
         Some(call) => call.on_end(move |outcome| record.write(proxy, outcome)),

@@ -2,6 +2,7 @@
 
 pub mod access_log;
 pub mod auth;
+pub mod canary;
 pub mod ejection;
 pub mod health;
 pub mod proxy;

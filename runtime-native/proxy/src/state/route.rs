@@ -13,6 +13,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Follows the id of a route in that of its canary.
+pub const CANARY_SUFFIX: &str = "#canary";
+
 pub struct Route {
     /// Host and path.
     pub id: HeaderValue,
@@ -21,11 +24,17 @@ pub struct Route {
     /// How long requests wait while there is no task; zero if the service is to have none.
     pub hold: Duration,
     pub has_two_versions: bool,
+    /// The same route with the canary's tasks, which `targets` then lacks. So no retry, ejection or wait can cross the versions.
+    pub canary: Option<Arc<Route>>,
     pub service: Service,
     pub state: Arc<RouteState>,
 }
 
 impl Route {
+    pub fn has_task(&self, task: &HeaderValue) -> bool {
+        self.targets.iter().any(|target| target.task == task)
+    }
+
     /// Whether a task that is not on probation can take requests.
     pub fn has_proven_task(&self) -> bool {
         self.targets
@@ -37,7 +46,8 @@ impl Route {
 /// What a route keeps through changes.
 #[derive(Default)]
 pub struct RouteState {
-    pub metrics: Metrics,
+    /// A canary shares those of its route.
+    pub metrics: Arc<Metrics>,
     pub rate: RateLimiter,
     pub balancer: Balancer,
     pub ejections: Ejections,

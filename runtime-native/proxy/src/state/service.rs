@@ -2,6 +2,7 @@
 
 use crate::config::{Backends, Unwoken};
 use crate::counters::activity::Activity;
+use crate::state::canary::Canary;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -16,11 +17,14 @@ pub struct Service {
     /// The number of its sleep, until it has a task again; 0 while it is awake.
     pub sleep: u64,
     pub wake_failure: Option<Unwoken>,
+    pub canary: Option<Arc<Canary>>,
 }
 
 impl Service {
     pub fn new(backends: Option<&Backends>, before: Option<&Service>) -> Self {
+        let canary = backends.and_then(|it| it.canary.as_ref());
         Self {
+            canary: canary.map(|it| Arc::new(Canary::new(it, before.and_then(|it| it.canary.as_deref())))),
             activity: before.map(|it| it.activity.clone()).unwrap_or_default(),
             queue: before.map_or_else(|| Arc::new(Semaphore::new(MAX_WAITING)), |it| it.queue.clone()),
             sleep: backends.map_or(0, |it| it.sleep),

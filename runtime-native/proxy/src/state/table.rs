@@ -1,7 +1,7 @@
 //! The entries, arranged for requests. A change makes a new table, which shares connections and counters with the one before.
 
 use crate::config::{self, Entries, Entry, Https, Shared, Subnets};
-use crate::state::route::{Route, Target};
+use crate::state::route::{CANARY_SUFFIX, Route, RouteState, Target};
 use crate::state::service::Service;
 use crate::state::standing::Standing;
 use crate::tls::certificate::Certificate;
@@ -22,7 +22,7 @@ const ANY_HOST: &str = "*";
 pub struct Table {
     /// The routes of each host, the longest path first.
     hosts: HashMap<String, Vec<Arc<Route>>>,
-    /// Also those of the proxy's own requests, which have no host.
+    /// Also those of the proxy's own requests, which have no host, and the canaries.
     pub routes: HashMap<String, Arc<Route>>,
     /// Those of the routes, by their ids.
     pub services: HashMap<String, Service>,
@@ -120,15 +120,50 @@ impl Table {
         parts: &Parts,
         before: &Table,
     ) -> Option<Arc<Route>> {
-        let id = HeaderValue::from_str(&name).ok()?;
-        let backends = parts.backends.get(config.service_id.as_str());
-        let probation = backends.map_or(0, |backends| backends.probation);
         let old = before.routes.get(&name);
+        let state = old.map(|old| old.state.clone()).unwrap_or_default();
+        let mut route = self.build(&name, false, state, config, parts, before)?;
+        let canary = route.service.canary.as_ref();
+        if !config.skips_canary && canary.is_some_and(|it| it.config.version != 0) {
+            let known = old.and_then(|old| Some(old.canary.as_ref()?.state.clone()));
+            let state = known.unwrap_or_else(|| {
+                Arc::new(RouteState {
+                    metrics: route.state.metrics.clone(),
+                    ..RouteState::default()
+                })
+            });
+            let canary = Arc::new(self.build(&name, true, state, config, parts, before)?);
+            self.routes
+                .insert(format!("{name}{CANARY_SUFFIX}"), canary.clone());
+            route.canary = Some(canary);
+        }
+        let route = Arc::new(route);
+        self.routes.insert(name, route.clone());
+        Some(route)
+    }
+
+    /// A route with the tasks of its service's canary, or with the others.
+    fn build(
+        &mut self,
+        name: &str,
+        is_canary: bool,
+        state: Arc<RouteState>,
+        config: &Arc<config::Route>,
+        parts: &Parts,
+        before: &Table,
+    ) -> Option<Route> {
+        let id = [name, if is_canary { CANARY_SUFFIX } else { "" }].concat();
+        let backends = parts.backends.get(config.service_id.as_str());
+        let canary = backends.and_then(|it| it.canary.as_ref());
+        let canary_version = canary.map(|it| it.version).filter(|it| *it != 0);
+        let probation = backends.map_or(0, |backends| backends.probation);
+        let old = before.routes.get(&id);
         let old_targets = old.map_or(&[][..], |old| &old.targets);
         let healths: HashMap<_, _> = old_targets.iter().map(|it| (&it.task, &it.health)).collect();
         let mut targets = Vec::new();
-        for backend in backends.iter().flat_map(|backends| &backends.tasks) {
-            let place = parts.place_of(backend, config, &name);
+        let tasks = backends.iter().flat_map(|backends| &backends.tasks);
+        for backend in tasks.filter(|it| is_canary == (canary_version == Some(it.version))) {
+            let place = parts.place_of(backend, config, name);
             let (Some(place), Ok(task)) = (place, HeaderValue::from_str(&backend.id)) else {
                 continue;
             };
@@ -148,7 +183,6 @@ impl Table {
                 assets_only: backend.assets_only,
             });
         }
-        let state = old.map(|old| old.state.clone()).unwrap_or_default();
         fn rotation(targets: &[Target]) -> impl Iterator<Item = (&HeaderValue, bool)> {
             targets.iter().map(|it| (&it.task, it.standby))
         }
@@ -165,18 +199,25 @@ impl Table {
         if service.sleep != 0 {
             state.balancer.end_shortage();
         }
-        let route = Arc::new(Route {
-            id,
+        let route = Route {
+            id: HeaderValue::try_from(id).ok()?,
+            canary: None,
             config: config.clone(),
             has_two_versions: targets.iter().any(|each| each.version != targets[0].version),
             targets,
             hold: Duration::from_secs(backends.map_or(0, |backends| backends.hold_seconds.into())),
             service,
             state,
-        });
+        };
         route.limit_ejections(Instant::now());
-        self.routes.insert(name, route.clone());
         Some(route)
+    }
+
+    /// Once a canary has ended, its requests belong to its route.
+    pub fn route(&self, id: &HeaderValue) -> Option<&Arc<Route>> {
+        let id = id.to_str().ok()?;
+        let of_canary = || self.routes.get(id.strip_suffix(CANARY_SUFFIX)?);
+        self.routes.get(id).or_else(of_canary)
     }
 
     /// The routes that a request for the host may belong to, the first that fits: its own, its wildcard's, and those for all hosts.
