@@ -1,9 +1,11 @@
 import { append, CreelError, messageOf } from "@creel/shared";
 import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
 import { MAX_EXPOSED_PORTS, MAX_IGNORED } from "@creel/shared/api/stacks";
+import { isolates } from "@creel/shared/dropped-isolation";
 import { EXPOSED_PORTS, isEnabled } from "@creel/shared/features";
 import type { NetworkSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
+  DroppedIsolation,
   StackContent,
   StackFile,
   StackService,
@@ -53,7 +55,8 @@ export async function readStack(
         0,
         MAX_IGNORED.count,
       );
-      return { ...read, ignored, ...env.usedByService(service.Spec) };
+      const droppedIsolation = droppedFrom(service, networks);
+      return { ...read, ignored, droppedIsolation, ...env.usedByService(service.Spec) };
     } catch (error) {
       if (!(error instanceof CreelError)) throw error;
       const place = [service.Origin, `service ${service.Spec.Name}`].filter(Boolean).join(": ");
@@ -76,6 +79,24 @@ function aboutNetworks(
   return networks.flatMap((network) =>
     check({ ...network, Driver: "overlay" }).map((text) => `network ${network.Name}: ${text}`),
   );
+}
+
+/** A stack's networks are overlays, so they apply no option of a bridge. */
+function droppedFrom(
+  { DroppedIsolation: reported }: ServiceBody,
+  networks: NonNullable<DeployBody["Networks"]>,
+): DroppedIsolation | undefined {
+  if (!reported) return undefined;
+  const options = networks.flatMap(({ Name, Options }) =>
+    Object.entries(Options ?? {})
+      .filter(([key, value]) => key.startsWith("com.docker.") && isolates(key, value))
+      .map(([key, value]) => ({
+        key: `${Name} ${key}`,
+        warning: `network ${Name}: the option ${key}=${value} has no effect`,
+      })),
+  );
+  const keys = new Map(reported.map(({ Key, Warning }) => [Key, { key: Key, warning: Warning }]));
+  return { settings: [...options, ...keys.values()].slice(0, MAX_IGNORED.count) };
 }
 
 function networkOf(body: NonNullable<DeployBody["Networks"]>[number]): NetworkSpec {

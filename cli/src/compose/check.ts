@@ -6,6 +6,7 @@ import {
   referencedService,
   volumesSource,
 } from "./dependencies.ts";
+import { unsupportedValues } from "./dropped.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
 import { IGNORED } from "./read/service.ts";
@@ -42,6 +43,7 @@ export function checkModel(
       problems.ignore(path, `${originOf(path, positions)}: ${path} ${text}`);
     for (const key of IGNORED.filter((each) => each in service))
       warn(`services.${name}.${key}`, "is ignored: Creel does not support it");
+    for (const { warning } of unsupportedValues(name, service, positions)) problems.warnings.add(warning);
     if (service.volumes?.some(({ volume }) => volume && "labels" in volume))
       warn(
         `services.${name}.volumes`,

@@ -69,6 +69,7 @@ describe("service policies", () => {
       [compose("network_mode: 'service:vpn'"), /isolation:\n.*has to be an active service/],
       [compose("network_mode: non"), /isolation:\n.*"non" is not host, none/],
       [compose("runtime: runsc"), /isolation:\n.*runtime runsc is ignored.*--host-access=true/],
+      [compose("security_opt: ['label=type:app_t']"), /isolation:\n.*Creel sets no SELinux labels/],
       [compose("", apart), /isolation:\n.*enable_icc=false has no effect/],
     ] as const)
       assert.match(await torrent.write({ "compose.yaml": file }).fails(...UP), error);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { droppedBy } from "@creel/shared/dropped-isolation";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { labelsFor } from "@creel/shared/service-facts";
 import type { RequestContext } from "../../src/control/proposal.ts";
@@ -86,7 +87,29 @@ describe("an ignored setting", () => {
       sim.run(60_000);
       assert.equal(sim.up([ignoring(text)]).state, "completed");
       assert.throws(() => sim.up([ignoring(text), ignoring(text, "api")]), /isolation:\n {2}service s_api: /);
+      const key = droppedBy({ ignored: [text] }).map((each) => each.key);
+      assert.equal(sim.up([dropping(...key)]).state, "completed");
     });
+
+  const dropping = (...keys: string[]) => ({
+    ...service("web", "web:1"),
+    droppedIsolation: { settings: keys.map((key) => ({ key, warning: `no ${key}` })) },
+  });
+
+  it("that the client reports as isolating is refused if it is new", () => {
+    const sim = new Cluster();
+    assert.throws(() => sim.up([dropping("userns_mode")]), /service s_web: no userns_mode\n.*userns-remap/);
+    sim.up([dropping()]);
+    assert.throws(() => sim.up([dropping("security_opt")]), /service s_web: no security_opt\nRemove it/);
+  });
+
+  it("that 0.7.0 has dropped without a record may be running", () => {
+    const sim = new Cluster();
+    sim.up([service("web", "web:1")]);
+    assert.throws(() => sim.up([dropping("runtime")]), /no runtime/);
+    for (const _ of [1, 2]) assert.equal(sim.up([dropping("security_opt")]).state, "completed");
+    assert.throws(() => sim.up([dropping("security_opt", "userns_mode")]), /isolation:\n.*no userns_mode\n/);
+  });
 
   it("that is harmless is accepted", () => {
     for (const text of [

@@ -37,6 +37,14 @@ const FallbackSchema = Type.Object({
 /** A key of the compose file that has a default, or nothing, in place of a variable's value. */
 export type Fallback = Static<typeof FallbackSchema>;
 
+const DroppedSettingSchema = Type.Object({
+  /** The compose key, such as `runtime`. */
+  Key: Type.String({ maxLength: MAX_IGNORED.length }),
+  Warning: Type.String({ maxLength: MAX_IGNORED.length }),
+});
+/** A setting that the client has left out of a spec, and without which the containers have more access. */
+export type DroppedSetting = Static<typeof DroppedSettingSchema>;
+
 const StackServiceSchema = Type.Object({
   /** Refers to networks, secrets and configs by name. */
   Spec: ServiceSpecSchema,
@@ -61,6 +69,8 @@ const StackServiceSchema = Type.Object({
   ExposedPorts: maybe(Type.Array(Type.Integer({ minimum: 1, maximum: 65_535 }))),
   /** The settings that the client has left out of `Spec`, each with the cause. They become risks in the status. */
   Ignored: maybe(Type.Array(Type.String({ maxLength: MAX_IGNORED.length }))),
+  /** The deployment is refused unless the service already runs without these. */
+  DroppedIsolation: maybe(Type.Array(DroppedSettingSchema)),
   /** One that replaces a running value is a loss. */
   Fallbacks: maybe(Type.Array(FallbackSchema)),
   /** The container ports that are published on all addresses only because that is the default. Only these can be a loss. */

@@ -1,3 +1,4 @@
+import { isolates } from "@creel/shared/dropped-isolation";
 import { removeHostAccess } from "@creel/shared/host-access";
 import type { DeployedService } from "../../compose/convert/deployment.ts";
 import type { Context } from "../../context.ts";
@@ -15,13 +16,14 @@ export async function dropHostAccess({ client, warn }: Context, services: Deploy
   if (!swarm || swarm.Spec.ServiceConfig?.AllowHostAccess) return;
   const dropped: string[] = [];
   for (const service of services) {
-    const runtime = service.Spec.TaskTemplate.ContainerSpec.RunOptions?.Runtime;
+    const { Runtime: runtime, UsernsMode } = service.Spec.TaskTemplate.ContainerSpec.RunOptions ?? {};
+    const values: Record<string, string | null | undefined> = { runtime, userns_mode: UsernsMode };
     for (const key of removeFrom(service)) {
       dropped.push(`${service.Spec.Name}: ${key}`);
-      service.Ignored = [
-        ...(service.Ignored ?? []),
-        `${key === "runtime" ? `${key} ${runtime}` : key} is ignored, because it gives access to the node: run ${ADVICE}, and deploy again`,
-      ];
+      const Warning = `${key === "runtime" ? `${key} ${runtime}` : key} is ignored, because it gives access to the node: run ${ADVICE}, and deploy again`;
+      service.Ignored = [...(service.Ignored ?? []), Warning];
+      if (isolates(key, values[key] ?? ""))
+        service.DroppedIsolation = [...(service.DroppedIsolation ?? []), { Key: key, Warning }];
     }
   }
   warn(`Ignoring options that give access to the nodes (${dropped.join(", ")}): allow them with ${ADVICE}`);

@@ -112,8 +112,10 @@ async function specOfFiles(
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
   // The managers check this only for deployments.
-  if (!existing.includes(own.Spec.Name))
-    refuseDroppedIsolation([{ service: own.Spec.Name, wanted: own.Ignored ?? [], running: [] }]);
+  if (!existing.includes(own.Spec.Name)) {
+    const wanted = (own.DroppedIsolation ?? []).map(({ Key, Warning }) => ({ key: Key, warning: Warning }));
+    refuseDroppedIsolation([{ service: own.Spec.Name, wanted, running: [] }]);
+  }
   await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files, context), o);
   const { ContainerSpec: container, Placement: placement = {} } = own.Spec.TaskTemplate;
   // No deployment may have recorded where the task's directories are.

@@ -5,6 +5,7 @@ import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import type { Role } from "@creel/shared/policy";
 import { policyOfSpec } from "../../policy.ts";
 import { dependenciesOf } from "../dependencies.ts";
+import { droppedIsolation } from "../dropped.ts";
 import type { LoadedStack } from "../load.ts";
 import type { Service } from "../model.ts";
 import type { ResolvedPath } from "../paths/resolve.ts";
@@ -65,6 +66,7 @@ export function deployedServices(
       Ignored: [...ignored]
         .filter(([path]) => `${path}.`.startsWith(`services.${key}.`))
         .map(([, text]) => text.slice(0, MAX_IGNORED.length)),
+      DroppedIsolation: droppedIsolation(key, service, positions, ignored),
       Fallbacks: fallbacks?.get(key),
       MayKeepRunning: isJob && role.isGuess,
       MayEnd: role.mayEnd && !service.restart && !service.deploy?.restart_policy,

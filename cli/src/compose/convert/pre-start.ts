@@ -23,6 +23,7 @@ export function takePreStartJobs(service: DeployedService, model: Model, stack: 
       MayEnd: false,
       ExposedPorts: undefined,
       Ignored: [],
+      DroppedIsolation: [],
       ownImage: hook.image,
     };
     service.DependsOn = [

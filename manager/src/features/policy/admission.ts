@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
-import { refuseDroppedIsolation } from "@creel/shared/dropped-isolation";
+import { droppedBy, refuseDroppedIsolation } from "@creel/shared/dropped-isolation";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import {
@@ -99,17 +99,17 @@ function predecessorsOf(view: StoreView, spec: ServiceSpec, existing: Service | 
 
 /** Rejects compose files with a new isolating setting that cannot take effect. */
 export function admitIgnoredSettings(view: StoreView, { stack }: Deploy, { services }: StackContent): void {
-  if (services.every(({ ignored }) => ignored.length === 0)) return;
+  if (services.every((each) => droppedBy(each).length === 0)) return;
   // A deployment that has failed may have left some of its services running.
   const last = contentOf(view, deploymentsOf(view, stack).at(-1)?.content ?? "").services;
   const deployed = [...deployedServices(view, stack), ...last];
   refuseDroppedIsolation(
-    services.map(({ spec: { name }, ignored }) => ({
-      service: name,
-      wanted: ignored,
-      running: view.serviceByName(name)
-        ? deployed.filter(({ spec }) => spec.name === name).flatMap((each) => each.ignored)
-        : [],
-    })),
+    services.map((each) => {
+      const { name } = each.spec;
+      const records = deployed.filter(({ spec }) => spec.name === name);
+      // A service of `docker stack deploy` has no record.
+      const running = records.length > 0 ? records : [{ ignored: [] }];
+      return { service: name, wanted: droppedBy(each), running: view.serviceByName(name) ? running : [] };
+    }),
   );
 }

@@ -192,6 +192,7 @@ function areEquivalent(a: StackContent, b: StackContent): boolean {
         origin: "",
         buildInputs: "",
         ignored: [],
+        droppedIsolation: undefined,
         fallbacks: [],
         placeholders: [],
         variables: [],

@@ -87,11 +87,13 @@ export const SERVICE_NOTES: Record<string, Note> = {
     'Applies if `deploy.restart_policy` is not set. With `"no"` a task runs once, and is not restarted after a reboot either.',
   runtime: HOST_ACCESS,
   secrets: FILE_USE,
-  security_opt: "Options that disable a protection need host access.",
+  security_opt:
+    "Options that disable a protection need host access. An SELinux `label` is ignored with a warning, or [refused if it isolates](service-policy.md#settings-without-effect).",
   tmpfs: "With the options `size`, `mode`, `uid`, `gid`, `exec` and `ro`.",
   use_api_socket:
     "Needs host access. The node's API socket is mounted at `/var/run/docker.sock`. With `--with-registry-auth`, the task gets all your registry credentials. Without systemd's `creeld.socket`, it works only until creeld restarts.",
-  userns_mode: HOST_ACCESS,
+  userns_mode:
+    "`host` needs [host access](../deploy/services.md#privileged-containers-and-devices). Other values are [refused](service-policy.md#settings-without-effect).",
   uts: HOST_ACCESS,
   volumes:
     "Short and long syntax, with the types `volume`, `bind`, `tmpfs` and `image`. A bind mount from your project is [uploaded, becomes a volume, or is mounted from the node that has it](../data/bind-mounts.md).",
