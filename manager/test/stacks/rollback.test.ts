@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { placeholderFor } from "@creel/shared/env-placeholders";
 import { contentOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { policyOf } from "@creel/shared/policy";
+import { ListeningCluster } from "../support/listening-cluster.ts";
+import { aNetwork, aPort, putNetwork } from "../support/specs.ts";
 import { Cluster, service } from "./cluster.ts";
 
 const STACK = { "com.docker.stack.namespace": "s" };
@@ -191,6 +193,29 @@ describe("a manual rollback", () => {
     assert.match(sim.warnings.join(), /s_db is not rolled back.* --accept-loss data:v2:v1/);
     sim.up(undefined, { rollbackTo: 1, acceptLosses: ["data:v2:v1"] });
     assert.equal(sim.images("db"), "db:1");
+  });
+});
+
+describe("the updater's own rollback", () => {
+  it("from a port that nothing serves never opens the site", () => {
+    // Port 91 is probed already, so no rollout watches this change.
+    const publishing = (port: number) => ({ endpoint: { ports: [aPort(port, 8080), aPort(91, 8081)] } });
+    const sim = new ListeningCluster();
+    sim.listens.set("web:1", { open: [80, 90] });
+    sim.apply(putNetwork(aNetwork("w0", "ingress", true)));
+    sim.up([site("web:1", {}, publishing(90))]);
+    const seen: string[] = [];
+    sim.onApply = () => {
+      if (routes(sim) !== seen.at(-1)) seen.push(routes(sim));
+    };
+    assert.equal(sim.up([site("web:1", ALLOW, publishing(91))]).state, "failed");
+    const port = specOf(sim, "web").endpoint?.ports[0]?.targetPort;
+    assert.deepEqual([port, seen], [90, ["a.test/", "a.test/!"]]);
+  });
+
+  it("leaves the previous spec of other updates to service rollback", () => {
+    const sim = deployed([site("web:1")], [site("web:2", ALLOW)]);
+    assert.deepEqual(policyOf(sim.view.serviceByName("s_web")?.previousSpec).routes[0]?.allow, []);
   });
 });
 

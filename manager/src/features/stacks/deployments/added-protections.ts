@@ -1,7 +1,7 @@
 // A failed deployment is undone, except for the protections that it has added or changed.
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Service, ServiceSpec, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
-import { runningStack } from "../losses/check.ts";
+import { runningSpecs } from "../losses/check.ts";
 import type { ComparedStack } from "../losses/stack.ts";
 import { type KeptProtections, keepProtections } from "../rollback/protections.ts";
 import { type Round, serviceIn } from "../round.ts";
@@ -23,7 +23,7 @@ export function addedProtections(round: Round): KeptProtections {
   const updated = updatedServices(round).filter(({ step }) => step.state !== "due");
   // The updater may have rolled a service back already.
   const deployed = withSpecs(
-    runningStack(view, deployment.stack),
+    runningSpecs(view, deployment.stack),
     updated.map(({ step }) => serviceIn(round, step.service).spec),
   );
   const displaced = deployment.displaced.flatMap(({ spec }) => spec ?? []);
@@ -31,12 +31,19 @@ export function addedProtections(round: Round): KeptProtections {
   return keepProtections(deployed, earlier, deployment.acceptLosses);
 }
 
-/** With `failure_action: rollback`, the updater itself returns to the previous spec. Adds the new protections to that. */
+/** Whether the updater may return to the previous spec by itself: on request, or if a moved port is not served. */
+function mayRollBackByItself({ spec }: Service, status: UpdateStatus | undefined): boolean {
+  const triesPorts = (status?.portTrial?.ports.length ?? 0) > 0;
+  return spec.update?.failureAction === "rollback" || triesPorts;
+}
+
+/** Adds the new protections to a previous spec that the updater may restore. Other ones stay as they were, for `service rollback`. */
 export function protectPreviousSpec({ view, deployment, actions }: Round): void {
   for (const { kind } of actions) {
-    const service = kind?.$case === "putService" ? kind.value.service : undefined;
-    if (!service?.previousSpec || service.spec.update?.failureAction !== "rollback") continue;
-    const deployed = withSpecs(runningStack(view, deployment.stack), [service.spec]);
+    if (kind?.$case !== "putService") continue;
+    const { service, updateStatus } = kind.value;
+    if (!service?.previousSpec || !mayRollBackByItself(service, updateStatus)) continue;
+    const deployed = withSpecs(runningSpecs(view, deployment.stack), [service.spec]);
     const { specs } = keepProtections(
       deployed,
       withSpecs(deployed, [service.previousSpec]),

@@ -8,7 +8,6 @@ import {
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { sectionLabels } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
-import { specDifferences } from "@creel/shared/spec-differences";
 import { updateService } from "../../../control/services.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { newCause, stopTasks } from "../../../orchestration/loops/actions.ts";
@@ -66,14 +65,13 @@ export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep
     const { step, service, before } = updated;
     if (!steps.includes(step)) return [];
     const isRollingBack = service.updateStatus?.state.startsWith("rollback");
-    const guarded = specs.get(step.service);
     // An earlier version of an authentication service may let every request pass.
     const isNeeded = authServices.includes(step.service) && step.state !== "failed";
     const reason = isRollingBack
-      ? restoreProtections(round, service, guarded)
+      ? undefined
       : ((isNeeded ? "not rolled back, because a new protection needs it" : undefined) ??
         reasonToSkipRollback(round, updated, data) ??
-        rollBackService(round, service, guarded ?? before));
+        rollBackService(round, service, specs.get(step.service) ?? before));
     step.note = reason ?? "";
     if (reason !== undefined) return [];
     const { keepsOld, traffic } = updatePlanOf(view, service);
@@ -86,16 +84,6 @@ export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep
     if (!isRollingBack) append(actions, stopTasks(waiting, newCause(CauseKind.CAUSE_ROLLBACK)));
     return step;
   });
-}
-
-/** The updater rolls back by itself to end an outage. Returns an error message on failure. */
-function restoreProtections(
-  round: Round,
-  service: Service,
-  guarded: ServiceSpec | undefined,
-): string | undefined {
-  if (!guarded || specDifferences(guarded, service.spec).length === 0) return undefined;
-  return rollBackService(round, service, guarded);
 }
 
 function reasonToSkipRollback(

@@ -23,6 +23,23 @@ type Content = { services: ComparedService[] } & Partial<Pick<StackContent, "sec
 const withFiles = (content: Content): ComparedService[] =>
   content.services.map((each) => ({ ...each, files: recordedFiles(content, each.spec) }));
 
+/** The specs of a stack as it runs, without what only its history tells. That is enough to compare protections. */
+export function runningSpecs(view: StoreView, name: string): ComparedStack {
+  const record = recordOf(view, name);
+  return {
+    name,
+    services: view
+      .servicesOfStack(name)
+      .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
+      .map(({ spec }) => ({ spec, undeclaredPorts: [], fallbacks: [] })),
+    repositories: repositoriesOf(record),
+    configurationPaths: (record?.paths ?? [])
+      .filter(({ kind, nodePath }) => kind === PathKind.PATH_KIND_CONFIGURATION && nodePath !== "")
+      .map(({ nodePath }) => nodePath),
+    acceptsPublicDatabases: acceptedRisksIn(view.cluster().spec?.labels).includes("public-database"),
+  };
+}
+
 /** The stack as it runs. A key has a fallback if a deployment that began has given it its current value that way. */
 export function runningStack(view: StoreView, name: string): ComparedStack {
   const begun = deploymentsOf(view, name).filter(({ startedAt }) => startedAt > 0);
@@ -30,28 +47,17 @@ export function runningStack(view: StoreView, name: string): ComparedStack {
     begun.flatMap(({ content }) => withFiles(contentOf(view, content))),
     ({ spec }) => spec.name,
   );
-  const services = view
-    .servicesOfStack(name)
-    .filter(({ spec }) => factsIn(spec.labels).runOf === undefined)
-    .map(({ spec }): ComparedService => {
-      const service = { spec, files: runningFiles(view, name, spec), undeclaredPorts: [], fallbacks: [] };
-      const fallbacks = (recorded.get(spec.name) ?? []).flatMap((each) =>
-        each.fallbacks.filter(({ key }) => isDeepStrictEqual(settingAt(each, key), settingAt(service, key))),
-      );
-      return { ...service, fallbacks, newcomers: newcomersBeside(begun, spec.name) };
-    });
-  const record = recordOf(view, name);
-  return {
-    name,
-    services,
-    // A migration brings the data that Docker has.
-    removed: migrationOf(view, name) ? [] : removedServices(view, name),
-    repositories: repositoriesOf(record),
-    configurationPaths: (record?.paths ?? [])
-      .filter(({ kind, nodePath }) => kind === PathKind.PATH_KIND_CONFIGURATION && nodePath !== "")
-      .map(({ nodePath }) => nodePath),
-    acceptsPublicDatabases: acceptedRisksIn(view.cluster().spec?.labels).includes("public-database"),
-  };
+  const stack = runningSpecs(view, name);
+  const services = stack.services.map((running): ComparedService => {
+    const { spec } = running;
+    const service = { ...running, files: runningFiles(view, name, spec) };
+    const fallbacks = (recorded.get(spec.name) ?? []).flatMap((each) =>
+      each.fallbacks.filter(({ key }) => isDeepStrictEqual(settingAt(each, key), settingAt(service, key))),
+    );
+    return { ...service, fallbacks, newcomers: newcomersBeside(begun, spec.name) };
+  });
+  // A migration brings the data that Docker has.
+  return { ...stack, services, removed: migrationOf(view, name) ? [] : removedServices(view, name) };
 }
 
 /** The stack that a rollback finds when it starts: it cancels the running deployment, which restores that one's mounts. */
