@@ -1,6 +1,7 @@
 import type { Service } from "@creel/shared/api/services";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import type { Workstation } from "../../../cli/src/context.ts";
 import { errorText } from "../../../cli/src/error.ts";
 import type { Machine } from "../../src/machine.ts";
 import { VolumeSteps } from "../../src/volume-steps.ts";
@@ -112,6 +113,14 @@ export class Cluster {
     else if (verb === "power-on") named?.start();
     else throw new Error(`unknown step: ${verb}`);
     return 0;
+  }
+
+  /** Runs a command line against the first manager, from a project outside the repository. */
+  async creel(args: string[], workstation: Workstation): Promise<Pick<Outcome, "exitCode" | "output">> {
+    const lines: string[] = [];
+    const client = this.#clientOf(this.world.machines.filter(isManager)[0]!);
+    const exitCode = await runCommandLine(args, client, workstation, (line) => lines.push(line));
+    return { exitCode, output: lines.join("\n") };
   }
 
   #clientOf(machine: Machine): SimulatedClient {

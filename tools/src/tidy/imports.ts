@@ -13,7 +13,7 @@ const TABLE: Record<string, string[]> = {
   daemon: ["shared", "node-raft-server", "manager", "worker", "builder", "api", "bus", "dashboard"],
   dashboard: ["shared"],
   cli: ["shared", "bus", "dashboard"],
-  sim: ["shared", "manager", "worker", "node-raft-server", "api", "cli"],
+  sim: ["shared", "manager", "worker", "node-raft-server", "api", "cli", "e2e"],
   tools: ["shared"],
   e2e: ["tools"],
   bench: ["tools", "e2e", "node-raft-server", "shared", "manager", "worker"],
