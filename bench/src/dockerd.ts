@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { unpackPackages } from "../../tools/src/debian-packages.ts";
 import { removeCgroups } from "../../tools/src/lab/cgroups.ts";
@@ -47,13 +47,13 @@ export async function startDockerd(
   dir: string,
   cleanup: Cleanup,
   { dockerd, path } = installed(),
+  network = new PeerNetwork(cleanup),
 ): Promise<Dockerd> {
   mkdirSync(dir, { recursive: true });
   const at = (name: string) => join(dir, name);
   const socket = at("d.sock");
   const log = at("dockerd.log");
-  const network = new PeerNetwork(cleanup);
-  const cgroup = `creel-bench-${network.name}`;
+  const cgroup = `creel-bench-${network.name}-${basename(dir)}`;
   // These run in reverse order: the host ends first, then its cgroups and files are removed.
   cleanup.add(`files in ${dir}`, () => rmSync(dir, { recursive: true, force: true, maxRetries: 5 }));
   cleanup.add(`cgroup ${cgroup}`, () => removeCgroups(cgroup));

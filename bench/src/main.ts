@@ -30,6 +30,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   backup: async () => (await import("./backup.ts")).backup,
   recovery: async () => (await import("./recovery.ts")).recovery,
   api: async () => (await import("./api.ts")).api,
+  everyday: async () => (await import("./everyday/bench.ts")).everyday,
   idle: async () => (await import("./idle.ts")).idle,
   upload: async () => (await import("./http/upload.ts")).upload,
   wake: async () => (await import("./wake.ts")).wake,
