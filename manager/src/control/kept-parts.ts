@@ -5,6 +5,7 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { rollbackSpecOf } from "@creel/shared/rollback";
 import { isSameTask, specDifferences } from "@creel/shared/spec-differences";
+import { updatePlanOf } from "../state/feature-state/mod.ts";
 import { replicasIn, withReplicas } from "../state/feature-state/scaling-rule.ts";
 import {
   acceptsTraffic,
@@ -15,6 +16,8 @@ import {
   withRequestedPorts,
   writesData,
 } from "../state/store/mod.ts";
+
+const REPLICAS = "Mode.Replicated.Replicas";
 
 /**
  * The spec with the stored task and ports, where it only writes them differently. The store compares them literally, and would
@@ -41,9 +44,7 @@ export function keptRollbackTarget(
   const { spec } = service;
   const keepsVersion =
     isSameTask(next.task, spec.task, ["forceUpdate"]) &&
-    specDifferences({ ...next, task: spec.task }, spec).every(
-      (field) => field === "Mode.Replicated.Replicas",
-    );
+    specDifferences({ ...next, task: spec.task }, spec).every((field) => field === REPLICAS);
   if (keepsVersion) return { spec: rollbackSpecOf(service, true) };
   return isRollback ? { spec: undefined } : undefined;
 }
@@ -59,11 +60,15 @@ export function keptUpdateState(
 ): Partial<Pick<Service, "previousSpec" | "updateStatus">> {
   const { spec, previousSpec, updateStatus, specVersion } = service;
   const isPaused = updateStatus?.state.endsWith("paused") ?? false;
+  const replicas = replicasIn(next);
+  const onlyScales = (): boolean => specDifferences(next, spec).every((field) => field === REPLICAS);
+  // the previous spec is that of the old version
+  if (updatePlanOf(view, service).canary && onlyScales())
+    return { updateStatus, previousSpec: previousSpec && withReplicas(previousSpec, replicas) };
   if (!(isUpdating(service) || isPaused) || currentDeployment(view, stackOf(service))) return {};
   const tasks = view.recordsOfService(service.id).filter(isLive);
   const hasOldTasks = tasks.some((task) => task.specVersion !== specVersion);
-  const replicas = replicasIn(next);
-  const isScaling = replicas > 0 && specDifferences(next, spec).join() === "Mode.Replicated.Replicas";
+  const isScaling = replicas > 0 && specDifferences(next, spec).join() === REPLICAS;
   if (isScaling && (hasOldTasks || !isPaused))
     return { updateStatus, previousSpec: previousSpec && withReplicas(previousSpec, replicas) };
   // the new version may have converted data that the previous one cannot read

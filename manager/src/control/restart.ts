@@ -1,12 +1,15 @@
 // Stops, starts and restarts a service without changing its configuration or its rollback target.
+
 import { CreelError, conflict, invalid, newId } from "@creel/shared";
 import type { ChangeRunState, RestartReplica } from "@creel/shared/gen/cluster/v1/control.ts";
 import { CauseKind, type Service, TaskState, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { canaryObstacle, isHolding } from "@creel/shared/kinds/canary";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { createTasks, newCause, putService, stopTasks } from "../orchestration/loops/actions.ts";
 import { identityOf } from "../orchestration/loops/identity/policy.ts";
 import { memberWait, missingText } from "../orchestration/loops/member-stops.ts";
 import { slotsOf } from "../orchestration/loops/slots.ts";
+import { hasTwoVersions } from "../state/feature-state/mod.ts";
 import { isJob, isReplicated, isUpdating, isWanted, type StoreView, stackOf } from "../state/store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 
@@ -80,9 +83,10 @@ function settledService(view: StoreView, id: string, verb: string): Service {
   // the remaining old tasks would get the spec that failed
   if (status?.state === "paused" && !status.restart)
     throw refuse(`its update failed; roll back with creel service rollback ${name}, or update it again`);
+  if (hasTwoVersions(view, service)) throw refuse(canaryObstacle(stackOf(service)));
   if (isUpdating(service) && !status?.restart) throw refuse("it is being updated");
   const deployment = currentDeployment(view, stackOf(service));
-  if (deployment)
+  if (deployment && !isHolding(deployment))
     throw refuse(
       `deployment ${deployment.number} of its stack is in progress; wait for it, or run creel stack cancel ${deployment.stack}`,
     );

@@ -22,6 +22,7 @@ type More = {
   immediate?: boolean;
   timeout?: number;
   probation?: number;
+  canaryPercent?: number;
   rollbackTo?: number;
   skipJobs?: boolean;
   commit?: { id: string };

@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { setImmediate as turn } from "node:timers/promises";
 import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Answer, type Check, type Content, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import {
+  Answer,
+  type CanaryCounts,
+  type Check,
+  type Content,
+  type Visits,
+} from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { probes } from "../../src/features/stacks/probes/controller.ts";
 import type { ProbeClient } from "../../src/features/stacks/probes/nodes.ts";
@@ -31,6 +37,8 @@ export class ProbedCluster extends Cluster {
   ports: (image: string) => number[] | undefined = () => undefined;
   /** Whether a visitor's POST to `web` succeeds; undefined if there is none. Called four times a second. */
   post: () => boolean | undefined = () => undefined;
+  /** What the proxies have counted for the canary of `web`. */
+  canaryCounts: CanaryCounts | undefined;
   readonly #visits: Record<string, Visits> = {};
   readonly #clock = new HandClock();
   readonly #nodes: ProbeClient = {
@@ -50,6 +58,10 @@ export class ProbedCluster extends Cluster {
       return answers;
     },
     runningTasks: async (_node, ids) => this.runningTasks(ids),
+    countCanary: async () => {
+      const id = this.view.serviceByName("s_web")?.id ?? "";
+      return { services: new Map(this.canaryCounts && [[id, this.canaryCounts]]), silentNodes: [] };
+    },
     countVisits: async () => structuredClone(this.#visits),
   };
   readonly #probes = probes(() => this.#nodes);

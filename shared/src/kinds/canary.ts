@@ -11,6 +11,22 @@ export function openCanary(deployment: Deployment | undefined): Canary | undefin
   return isOpen ? deployment.canary : undefined;
 }
 
+/** Whether the deployment's canary has passed its checks, and only waits for a user. */
+export const isHolding = (deployment: Deployment | undefined): boolean =>
+  openCanary(deployment)?.servedPercent !== undefined;
+
+/** Whether the service's new version is a canary that nobody has promoted, even if the deployment is being cancelled. */
+export const takesShare = ({ canary }: Deployment, service: string): boolean =>
+  canary?.promotedAt === 0 && canary.services.some(({ name }) => name === service);
+
+/** The number of new replicas for a share. The link needs one even at 0%. */
+export const replicasForShare = (percent: number, replicas: number): number =>
+  Math.min(replicas, Math.max(1, Math.ceil((replicas * percent) / 100)));
+
+/** Why a service cannot be changed while it has a canary. */
+export const canaryObstacle = (stack: string | undefined): string =>
+  `it runs a canary; first run creel stack promote ${stack}, or creel stack rollback ${stack}`;
+
 const timeOf = (ms: number | undefined): string | undefined => (ms ? new Date(ms).toISOString() : undefined);
 
 function stateOf(

@@ -4,7 +4,7 @@ import { restartConditionOf } from "@creel/shared/stack";
 import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { byAge, type SlotKey } from "../../orchestration/loops/slots.ts";
 import { fitsSpec } from "../../orchestration/scheduler/mod.ts";
-import { expectedReplicas, updatePlanOf } from "../../state/feature-state/mod.ts";
+import { canaryReplicas, expectedReplicas, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTasks,
   acceptsTraffic,
@@ -35,7 +35,7 @@ export function currentTasks(view: StoreView, service: Service): TaskRecord[] {
 export class Progress {
   /** Tasks of the current spec or job run, oldest first. */
   readonly tasks: TaskRecord[];
-  /** The desired number of slots, or of completions for a job. */
+  /** The desired number of slots, which for a canary are those of its share, or of completions for a job. */
   readonly wanted: number;
   /** Live tasks of an earlier spec, except those retained by the update plan or on a paused node. */
   readonly outdated: TaskRecord[];
@@ -106,7 +106,7 @@ export class Progress {
 function wantedCount(view: StoreView, service: Service): number {
   const { mode, task } = service.spec;
   if (service.stopped) return 0;
-  if (mode?.$case === "replicated") return expectedReplicas(view, service);
+  if (mode?.$case === "replicated") return canaryReplicas(view, service) ?? expectedReplicas(view, service);
   if (mode?.$case === "replicatedJob") return mode.value.totalCompletions;
   return view.nodes().filter((node) => acceptsTasks(node) && task && fitsSpec(task, node)).length;
 }

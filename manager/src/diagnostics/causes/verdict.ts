@@ -4,8 +4,14 @@ import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
 import { exitedOnItsOwn, isRecycled, mayRestart } from "../../orchestration/loops/restart-policy.ts";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
-import { failedWake, hasUntriedVersion } from "../../state/feature-state/mod.ts";
 import {
+  expectedReplicas,
+  failedWake,
+  hasTwoVersions,
+  hasUntriedVersion,
+} from "../../state/feature-state/mod.ts";
+import {
+  acceptsTraffic,
   hasFailed,
   isJob,
   isLive,
@@ -103,7 +109,9 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const unfit = progress.wanted === 0 ? unfitOf(view, service) : undefined;
   if (unfit?.isPlatformMismatch) return verdict("stuck", { code: "no-place", text: unfit.text });
 
-  const isDone = hasConverged(service, progress, isReplaced, now, expected) && !lacksAddress(view, service);
+  const isDone = hasTwoVersions(view, service)
+    ? haveBothConverged(view, service, progress)
+    : hasConverged(service, progress, isReplaced, now, expected) && !lacksAddress(view, service);
   if (expected && isDone) return verdict("converged");
   const stuck =
     wakeCause(view, service, expected?.since ?? 0) ??
@@ -141,6 +149,12 @@ function hasConverged(
     isReplicated(service) && new Set(tasks.filter(isLive).map(({ slot }) => slot)).size > wanted;
   const isSettled = isReplaced && !hasSurplus && stopping.length === 0 && !awaitsPort(service);
   return isSettled && progress.readyFor(goal === "ready" ? 0 : STEADY_MS) >= wanted;
+}
+
+/** Whether a canary and the old version both have their replicas. */
+function haveBothConverged(view: StoreView, service: Service, progress: Progress): boolean {
+  const old = new Set(progress.outdated.filter(acceptsTraffic).map(({ slot }) => slot));
+  return old.size === expectedReplicas(view, service) && progress.readyFor(0) >= progress.wanted;
 }
 
 /** Why a change cannot succeed; undefined while it still may. */

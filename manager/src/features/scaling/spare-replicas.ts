@@ -1,6 +1,8 @@
 // Keeps autoscaling from interfering with service updates.
+
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isHolding, takesShare } from "@creel/shared/kinds/canary";
 import { currentDeployment, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { minAwakeReplicas } from "@creel/shared/policy";
 import { changedServices } from "../../orchestration/loops/changed-services.ts";
@@ -17,12 +19,12 @@ import {
 } from "../../state/store/mod.ts";
 import { scaledOf, setReplicas } from "./replicas.ts";
 
-/** Whether an update or deployment is changing the service. Autoscaling is suspended meanwhile. */
+/** Whether an update or deployment is changing the service. Autoscaling is suspended meanwhile, but not for a canary that waits. */
 export function isChanging(view: StoreView, service: Service): boolean {
+  const deployment = currentDeployment(view, stackOf(service));
+  if (deployment && isHolding(deployment) && takesShare(deployment, service.spec.name)) return false;
   if (isUpdating(service)) return true;
-  const step = currentDeployment(view, stackOf(service))?.steps.find(
-    (each) => each.service === service.spec.name,
-  );
+  const step = deployment?.steps.find((each) => each.service === service.spec.name);
   return step?.state === "due" || step?.state === "applied" || step?.state === "running";
 }
 

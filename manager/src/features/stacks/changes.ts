@@ -143,7 +143,7 @@ function originOf(
   return deployed.includes(file.value) ? "rotated" : "unknown";
 }
 
-const replacesTasks = (differences: string[]): boolean =>
+export const replacesTasks = (differences: string[]): boolean =>
   differences.some(
     (field) =>
       !/^(Labels|MayEnd|Exposed|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.(Placement|RestartPolicy))\b/.test(

@@ -2,6 +2,7 @@ import { CANARIES, REPLICA_RESTARTS } from "@creel/shared/features";
 import { withWrites } from "../../control/proposal.ts";
 import { changeRunState, restartReplica } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
+import { refuseThirdVersion } from "./canary/guard.ts";
 import { promoteCanary } from "./canary/promote.ts";
 import { forgottenCanaries } from "./canary/risks.ts";
 import { cancelDeployments } from "./cancel.ts";
@@ -39,7 +40,10 @@ export const stacks = {
     changeStackEnv: { propose: changeStackEnv },
     forgetStack: { propose: forgetStack },
   },
-  afterRequest: recordManualChange,
+  afterRequest(request, actions, view) {
+    refuseThirdVersion(actions, view);
+    return recordManualChange(request, actions, view);
+  },
   firstLoops: (options) => [
     { name: "deployment leftovers", run: leftovers(options) },
     { name: "deployments", run: deployments(options) },

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, conflict, invalid, messageOf } from "@creel/shared";
+import { append, CreelError, conflict, invalid, messageOf, newId } from "@creel/shared";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deploy,
@@ -9,6 +9,7 @@ import {
   type StackValue,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write, writeIfAny } from "@creel/shared/kind";
+import { openCanary } from "@creel/shared/kinds/canary";
 import {
   contentOf,
   contentValue,
@@ -31,6 +32,7 @@ import { checkNotBeingRemoved } from "../removals/requests.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { checkObjectOwners } from "../users/checks.ts";
 import { completeRecord } from "./applied-content.ts";
+import { checkPercent } from "./canary/promote.ts";
 import { cancel } from "./cancel.ts";
 import { diffDeployment, valuesOf } from "./changes.ts";
 import { preemptsQueue, waitOf } from "./deployments/queue.ts";
@@ -55,9 +57,12 @@ type Scope = { content: StackContent; values: StackValue[] } & Pick<
 >;
 
 /** Validates and queues a deployment. Returns the last deployment instead if it is equivalent. */
-export function deploy(request: Deploy, { view, checks }: RequestContext): Proposal {
-  const { stack, author, timeout, probation, immediate } = request;
+export function deploy(request: Deploy, { view, checks, random }: RequestContext): Proposal {
+  const { stack, author, timeout, probation, immediate, canaryPercent: percent } = request;
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
+  if (percent !== undefined) checkPercent(percent);
+  if (percent !== undefined && (immediate || !request.content))
+    throw invalid("a canary cannot be a rollback, or be deployed with --now");
   checkNotBeingRemoved(view, stack);
   checkNotMigrating(view, stack);
   checkNotOutdated(view, request);
@@ -115,6 +120,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
     probation,
     immediate,
     commit: request.commit,
+    canary: percent === undefined ? undefined : { percent, secret: newId(random) },
     ...scope,
     ...losses,
     recreate: [...new Set(request.recreate).intersection(new Set(content.services.map(nameOf)))],
@@ -134,6 +140,7 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
     last !== undefined &&
     !(request.onlyListsLosses && scope.changedValues.length + scope.avoidedLosses.length > 0) &&
     !losses.losses.some(({ kind }) => kind === "project") &&
+    openCanary(last)?.percent === percent &&
     last.skippedServices.every((name) => deployment.skippedServices.includes(name)) &&
     areEquivalent(contentOf(view, last.content), content);
   const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
@@ -160,9 +167,15 @@ export function deploy(request: Deploy, { view, checks }: RequestContext): Propo
   for (const each of preempted)
     warnings.push(`Cancelling deployment ${each.number}${each.author && ` by ${each.author}`}`);
   const reason = `it was cancelled for deployment ${number}${author && ` by ${author}`}, ${immediate ? "made with --now" : "a rollback"}`;
-  const wait = isFirst ? undefined : waitOf(view, deployment, changes);
+  const replaced = isFirst ? [] : open.filter(openCanary);
+  for (const each of replaced)
+    warnings.push(`Replacing the canary of deployment ${each.number}${each.author && ` by ${each.author}`}`);
+  const wait = isFirst || replaced.length > 0 ? undefined : waitOf(view, deployment, changes);
   const writes = [
     ...preempted.map((each) => cancel(each, reason)),
+    ...replaced.map((each) =>
+      cancel(each, `its canary was replaced by deployment ${number}${author && ` by ${author}`}`),
+    ),
     ...values.map((value) => STACK_VALUES.put(value)),
     DEPLOYMENTS.put({ ...deployment, changes, steps, wait }, ABSENT),
   ];
@@ -235,7 +248,9 @@ function scopeOfFiles(
       throw new CreelError("service_name_taken", { name: spec.name });
   }
   const names = given.services.map(nameOf);
-  const ahead = immediate ? [] : history.filter((each) => !hasEnded(each) && !each.cancellation);
+  const ahead = immediate
+    ? []
+    : history.filter((each) => !hasEnded(each) && !each.cancellation && !openCanary(each));
   // the deployments ahead may yet create services
   const expected = [...view.services(), ...ahead.flatMap((each) => contentOf(view, each.content).services)];
   const isHookOfGiven = ({ spec }: Service | StackService) =>

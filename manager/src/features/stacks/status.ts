@@ -1,5 +1,6 @@
 import { commitText, toCommit } from "@creel/shared/commit";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { isHolding } from "@creel/shared/kinds/canary";
 import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
 import type { DetectedProblem, DiagnosticContext } from "../../diagnostics/causes/problem.ts";
 import type { ServiceHealth } from "../../diagnostics/status/services.ts";
@@ -21,7 +22,7 @@ export function deploymentProblems(
     .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
   return latestDeployments(view).flatMap((deployment): DetectedProblem[] => {
     const { stack, number, state, error, steps } = deployment;
-    if (state === "completed") return [];
+    if (state === "completed" || isHolding(deployment)) return [];
     const ID = `deployment/${stack}`;
     const commit = toCommit(deployment.commit);
     const hasFailed = hasEnded(deployment);

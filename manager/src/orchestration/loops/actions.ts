@@ -18,9 +18,17 @@ export function newCause(kind: CauseKind, more: Partial<Omit<Cause, "kind" | "at
   return Cause.fromPartial({ kind, ...more });
 }
 
-export function createTasks(serviceId: string, tasks: NewTask[], cause: Cause): Action[] {
+export function createTasks(
+  serviceId: string,
+  tasks: NewTask[],
+  cause: Cause,
+  oldVersion?: number,
+): Action[] {
   return inBatches(tasks).map((batch) => ({
-    kind: { $case: "createTasks", value: { serviceId, tasks: batch, cause } },
+    kind: {
+      $case: "createTasks",
+      value: { serviceId, tasks: batch, cause, ...(oldVersion && { oldVersion }) },
+    },
   }));
 }
 

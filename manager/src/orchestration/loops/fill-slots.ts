@@ -7,6 +7,7 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isTemplate } from "@creel/shared/policy";
+import type { ServiceVersion } from "../../state/feature-state/mod.ts";
 import { isWanted, type TaskRecord } from "../../state/store/mod.ts";
 import { createTasks, newCause } from "./actions.ts";
 import type { LoopContext } from "./loop.ts";
@@ -48,7 +49,7 @@ export function remainingTaskQuota(service: Service, tasks: TaskRecord[]): numbe
  * the last one.
  */
 export function fillSlots(
-  service: Service,
+  service: ServiceVersion,
   slots: number[],
   previous: (slot: number) => TaskRecord[] | undefined,
   { newId }: LoopContext,
@@ -60,5 +61,7 @@ export function fillSlots(
     const task = { id: newId(), slot, nodeId: "", desiredState: TaskState.TASK_STATE_RUNNING };
     tasks.getOrInsert(cause, []).push(task);
   }
-  return [...tasks].flatMap(([cause, newTasks]) => createTasks(service.id, newTasks, cause));
+  return [...tasks].flatMap(([cause, newTasks]) =>
+    createTasks(service.id, newTasks, cause, service.oldVersion),
+  );
 }

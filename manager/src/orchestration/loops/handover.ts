@@ -2,6 +2,7 @@ import { isNonEmpty, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { policyOf } from "@creel/shared/policy";
+import { type ServiceVersion, versionOf } from "../../state/feature-state/mod.ts";
 import {
   isFinished,
   isReplicated,
@@ -44,7 +45,7 @@ export function handoverOf(
   now: Millis,
   since?: Millis,
 ): Handover | undefined {
-  const service = view.service(task.serviceId);
+  const service = versionOf(view, task);
   if (!service || !isReplicated(service)) return undefined;
   const isOfThisAttempt = (t: TaskRecord) => (since === undefined ? !wasCancelled(t) : t.createdAt >= since);
   const replacements = tasksInSlot(view, service, task)
@@ -62,8 +63,14 @@ export function handoverOf(
 }
 
 /** Starts a handover by creating the replacement, which gets the task id `id`. */
-export function startHandover(service: Service, { slot }: TaskRecord, id: string, cause: Cause): Action[] {
-  return createTasks(service.id, [{ id, slot, nodeId: "", desiredState: replacementState(service) }], cause);
+export function startHandover(
+  service: ServiceVersion,
+  { slot }: TaskRecord,
+  id: string,
+  cause: Cause,
+): Action[] {
+  const task = { id, slot, nodeId: "", desiredState: replacementState(service) };
+  return createTasks(service.id, [task], cause, service.oldVersion);
 }
 
 function wasCancelled({ madeBy, stoppedBy }: TaskRecord): boolean {

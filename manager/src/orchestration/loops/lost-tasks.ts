@@ -5,7 +5,7 @@ import { append } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { areRelated } from "@creel/shared/policy";
-import { addressedTasks, servingTasks, unhealthyBackends } from "../../state/feature-state/mod.ts";
+import { addressedTasks, servingTasks, unhealthyBackends, versionOf } from "../../state/feature-state/mod.ts";
 import { isFenced } from "../../state/locations/mod.ts";
 import { mayStillServe, nodeCondition } from "../../state/node-condition.ts";
 import { ServiceBackends, tasksOf } from "../../state/serving/backends.ts";
@@ -35,7 +35,7 @@ export type LostTaskVerdict =
 /** Decides how a lost task's traffic is handled; undefined if the task is not lost. The first matching rule wins. */
 export function lostTaskVerdict(view: StoreView, task: TaskRecord): LostTaskVerdict | undefined {
   if (isPromotedElsewhere(view, task)) return "disconnected";
-  const service = isLost(task) ? view.service(task.serviceId) : undefined;
+  const service = isLost(task) ? versionOf(view, task) : undefined;
   if (!service) return undefined;
   const condition = nodeCondition(view, task.nodeId);
   if (condition === "ready") return "withdrawn";

@@ -1,4 +1,5 @@
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasTwoVersions } from "../../state/feature-state/mod.ts";
 import {
   isUpdating,
   isWanted,
@@ -39,9 +40,13 @@ export class Replacements {
     const placed = placedTasks(view, service.id);
     // the old tasks of a paused update stay
     const isOutdated = (task: TaskRecord) => isUpdating(service) && task.specVersion !== service.specVersion;
+    // each version of a canary is spread by itself
+    const isOtherVersion = hasTwoVersions(view, service)
+      ? (task: TaskRecord) => isOutdated(task) !== pending.some(isOutdated)
+      : isOutdated;
     this.#exclude(
       service.id,
-      placed.filter((task) => slots.has(task.slot) || isOutdated(task)),
+      placed.filter((task) => slots.has(task.slot) || isOtherVersion(task)),
     );
     for (const { nodeId, slot } of placed) this.#slots.getOrInsertComputed(nodeId, () => new Set()).add(slot);
   }

@@ -27,3 +27,4 @@ export {
   servingTasks,
   updatePlanOf,
 } from "./update-plan.ts";
+export { canaryReplicas, hasTwoVersions, mainVersion, type ServiceVersion, versionOf } from "./versions.ts";

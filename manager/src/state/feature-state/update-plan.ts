@@ -32,6 +32,8 @@ export function rolloutOf(view: StoreView, { id, spec, updateStatus }: Service):
 /** How the service's tasks are replaced, and which get traffic. */
 export function updatePlanOf(view: StoreView, service: Service): UpdatePlan {
   const plan = rolloutOf(view, service)?.plan ?? NO_PLAN;
+  // a rollout is stored before the new spec
+  if (plan.canary?.oldVersion === service.specVersion) return { ...plan, canary: undefined };
   const awaitsWake = !isAwake(view, service) && view.recordsOfService(service.id).every(wasStoppedForSleep);
   return awaitsWake ? { ...plan, isHeld: true } : plan;
 }

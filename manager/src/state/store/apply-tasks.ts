@@ -12,17 +12,21 @@ import type {
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { setNodeStatus } from "./apply-objects.ts";
 import { freeze } from "./freeze.ts";
-import { TaskRow } from "./task-row.ts";
+import { groupOf, TaskRow } from "./task-row.ts";
 import { isWanted } from "./task-state.ts";
 import { deny, type Outcome, type Transaction, versionMatches } from "./transaction.ts";
 
 const STATES: ReadonlySet<number> = new Set(Object.values(TaskState).filter((s) => s >= 0));
 
-/** Creates tasks in state NEW with the service's current task spec. */
+/** Creates tasks in state NEW with the service's current task spec, or with that of the old version beside a canary. */
 export function createTasks(tx: Transaction, action: CreateTasks): Outcome {
   const service = tx.tables.services.get(action.serviceId);
   if (!service) return deny("no_such_service", { id: action.serviceId });
-  const group = tx.tables.groupOf(service);
+  // after a rollback, the old version is the current one
+  const group =
+    action.oldVersion && service.previousSpec
+      ? freeze(groupOf({ ...service, spec: service.previousSpec, specVersion: action.oldVersion }))
+      : tx.tables.groupOf(service);
   const madeBy = tx.cause(action.cause);
   tx.applyEach(action.tasks, (task) => {
     if (tx.tables.tasks.get(task.id)) return deny("conflict", { message: `task ${task.id} already exists` });

@@ -1,5 +1,6 @@
 // A failed deployment is undone, except for the protections that it has added or changed.
 import type { Service, ServiceSpec, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { takesShare } from "@creel/shared/kinds/canary";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
 import { runningSpecs } from "../losses/check.ts";
 import type { ComparedStack } from "../losses/stack.ts";
@@ -42,7 +43,9 @@ export function protectPreviousSpec({ view, deployment, actions }: Round): void 
   for (const { kind } of actions) {
     if (kind?.$case !== "putService") continue;
     const { service, updateStatus } = kind.value;
-    if (!service?.previousSpec || !mayRollBackByItself(service, updateStatus)) continue;
+    if (!service?.previousSpec) continue;
+    // a canary returns to it too, if its deployment is removed
+    if (!mayRollBackByItself(service, updateStatus) && !takesShare(deployment, service.spec.name)) continue;
     const deployed = withSpecs(runningSpecs(view, deployment.stack), [service.spec]);
     const { specs } = keepProtections(
       deployed,

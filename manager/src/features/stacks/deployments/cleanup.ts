@@ -15,7 +15,10 @@ import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { factsIn } from "@creel/shared/service-facts";
 import { sentParts } from "@creel/shared/stack";
 import type { LoopOptions } from "../../../feature.ts";
+import { rollBack } from "../../../orchestration/loops/actions.ts";
 import type { Loop } from "../../../orchestration/loops/mod.ts";
+import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
+import { hasTwoVersions } from "../../../state/feature-state/mod.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -61,10 +64,18 @@ function endedRollouts(view: StoreView, timer: Timer): Action[] {
   const actions: Action[] = [];
   for (const rollout of view.list(ROLLOUTS)) {
     const deployment = view.of(DEPLOYMENTS).get(rollout.deployment);
-    const name = view.service(rollout.id)?.spec.name;
+    const service = view.service(rollout.id);
+    const name = service?.spec.name;
     const state = deployment?.steps.find(({ service }) => service === name)?.state;
     if (isOpen(deployment) && (rollout.plan.isHeld || (state !== "done" && state !== "failed"))) continue;
     if (rollout.phase === "keeping" && !isDue(timer, keptUntil(view, rollout))) continue;
+    if (service?.previousSpec && hasTwoVersions(view, service)) {
+      // Without its record, the canary would replace the old version.
+      const message = "rolled back because the deployment of its canary has ended";
+      const status = { state: "rollback_started", startedAt: timer.now, completedAt: 0, message } as const;
+      append(actions, [...stopNewTasks(view, service, "all"), rollBack(service, status)]);
+      continue;
+    }
     append(actions, stopKeptTask(view, rollout));
     actions.push(write([ROLLOUTS.remove(rollout.id, rollout.meta.version)]));
   }

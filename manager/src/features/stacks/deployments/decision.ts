@@ -5,7 +5,7 @@ import { isStepOver } from "@creel/shared/kinds/deployment";
 /** A failed service, as input to the decision. */
 export interface Failure {
   service: string;
-  change: "none" | "create" | "update" | "job";
+  change: "none" | "create" | "update" | "canary" | "job";
   /** All its dependents set `required: false`. */
   isOptional?: boolean | undefined;
   /** It crashed the same way before the deployment. */
@@ -41,7 +41,8 @@ export function decide({ steps, failures, interruption, isImmediate }: StackCond
   const isolated: Decision["isolated"] = [];
   let abort: AbortReason | undefined = interruption;
   for (const { service, change, isOptional, crashedBefore, continuesOnFailure, othersFixSite } of failures) {
-    if (isOptional) isolated.push({ service, reason: "optional" });
+    if (change === "canary") abort ??= "update-failed";
+    else if (isOptional) isolated.push({ service, reason: "optional" });
     else if (change === "job") abort ??= "job-failed";
     else if (change !== "update" || crashedBefore || continuesOnFailure) continue;
     else if (othersFixSite) isolated.push({ service, reason: "site-fixed" });

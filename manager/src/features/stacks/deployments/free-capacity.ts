@@ -4,6 +4,7 @@
 import { append } from "@creel/shared";
 import { ANY_GPU } from "@creel/shared/devices";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { openCanary } from "@creel/shared/kinds/canary";
 import { tasksInSlot } from "../../../orchestration/loops/slots.ts";
 import {
   awaitedTasks,
@@ -32,6 +33,8 @@ const PLACING_MS = 2_000;
 
 /** Frees capacity for unschedulable new tasks, by stopping old tasks or else by removing obsolete services early. */
 export function freeCapacity(round: Round): CapacityOutlook {
+  // the old version keeps its full count beside a canary
+  if (openCanary(round.deployment)) return { isComing: false, deferred: [] };
   const capacity = stopOldTask(round);
   capacity.isComing ||= removeForCapacity(round, capacity.deferred);
   return capacity;

@@ -1,6 +1,8 @@
 // Collects the input of the stack's decision, and carries the decision out.
+
 import { append } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { takesShare } from "@creel/shared/kinds/canary";
 import { isJob } from "../../../state/store/mod.ts";
 import { mayFixWithout } from "../rollout/sites.ts";
 import { setState } from "../rollout/state.ts";
@@ -20,6 +22,7 @@ export function decisionFor(round: Round, interruption?: StackConditions["interr
 
 function failureOf(round: Round, step: DeploymentStep): Failure {
   const { service } = step;
+  if (takesShare(round.deployment, service)) return { service, change: "canary" };
   const { spec } = serviceIn(round, service);
   const dependencies = dependenciesOn(round, service);
   const change = isJob({ spec }) ? "job" : isUpdated(round.deployment, service) ? "update" : "create";

@@ -3,11 +3,13 @@
 import { append, type CreelError, maxOf, messageOf } from "@creel/shared";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
+import { openCanary } from "@creel/shared/kinds/canary";
 import { contentValue, deploymentsOf, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { refuseLosses, toLoss } from "@creel/shared/losses";
 import { PROGRESS_TIMEOUT_MS } from "../../../diagnostics/causes/deadline.ts";
 import type { Step, StepProgress } from "../../../workflows/workflow.ts";
 import { completeRecord } from "../applied-content.ts";
+import { outlineCanary } from "../canary/outline.ts";
 import { diffDeployment } from "../changes.ts";
 import { lossesAtStart } from "../losses/check.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
@@ -39,7 +41,8 @@ function awaitTurn(round: Round): boolean {
     recordWait(round, deployment.changes);
     return false;
   }
-  if (deployment.state !== "queued") return true;
+  // a dry run of another change promotes no canary
+  if (deployment.state !== "queued") return !(isDryRun && openCanary(deployment));
   const isHeld = !isDryRun && requests.checks.some((each) => each.holdDeployment?.(view, deployment.stack));
   return !isHeld && begin(round);
 }
@@ -110,6 +113,14 @@ function begin(round: Round): boolean {
   if (deployment.wait) {
     limitWait(round, deployment.wait.text);
     return false;
+  }
+  if (deployment.canary) {
+    const { waiting, ...canary } = outlineCanary(view, deployment.canary, content, changes);
+    // a dry run goes on to the end, so that it shows and checks the whole change
+    deployment.canary = { ...canary, waiting, promotedAt: canary.promotedAt || (round.isDryRun ? now : 0) };
+    if (deployment.canary.promotedAt === 0)
+      for (const step of steps)
+        step.awaitsPromotion = waiting.some(({ name }) => name === step.service) || undefined;
   }
   deployment.losses = lossesAtStart(view, starting, content);
   const refusal = round.isDryRun ? undefined : rejectionOf(() => refuseLosses(deployment.losses.map(toLoss)));

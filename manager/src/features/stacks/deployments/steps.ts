@@ -2,6 +2,7 @@ import { append, invalid } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
+import { isHolding } from "@creel/shared/kinds/canary";
 import { hasEnded, isStepOver } from "@creel/shared/kinds/deployment";
 import { toAllocate } from "@creel/shared/overlay-addresses";
 import { policyOf } from "@creel/shared/policy";
@@ -10,6 +11,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { withAwaitedPorts } from "../../../control/awaited-ports.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { isJob } from "../../../state/store/mod.ts";
+import { followShare } from "../canary/share.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
 import { conditionsOf, isUnplaced, meetsDependency } from "../rollout/conditions.ts";
@@ -51,6 +53,7 @@ export function rollOut(round: Round): boolean {
   deployment.state = "running";
   if (decisionFor(round).action === "roll-back") return rollBack(round);
   const all = observeAll(round);
+  followShare(round, all);
   const probation = probationOf(round, [...all.values()]);
   deployment.probationUntil = probation.until;
 
@@ -102,6 +105,7 @@ function observeAll(round: Round): Observations {
 function stepConditions(round: Round, step: DeploymentStep, all: Observations): Conditions {
   const { view, deployment } = round;
   const service = view.serviceByName(step.service);
+  if (step.awaitsPromotion) return { dependencies: "pending" };
   if (step.state === "waiting") {
     const dependencies = dependencyState(round, step, all);
     if (step.changes || dependencies !== "met") return { dependencies };
@@ -136,12 +140,15 @@ function dependencyState(round: Round, step: DeploymentStep, all: Observations):
 /** Records the observations that user messages and later decisions need. */
 function recordObservation(observed: Observation, next: Transition, { duration }: Probation): void {
   const { round, step, service, rollout, phase, verdict } = observed;
-  if (failsAsBefore(observed, next.cause)) step.failsAsBefore = true;
+  if (!observed.isCanary && failsAsBefore(observed, next.cause)) step.failsAsBefore = true;
   // an abort stops the new tasks, so the last round before it counts
   if (rollout?.earlier.length && phase !== "aborting" && !service.updateStatus?.state.startsWith("rollback"))
     step.mayReturn =
-      (observed.ready.fresh.length > 0 && policyOf(service.spec).data.written.length > 0) || undefined;
-  if (fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
+      (!observed.isCanary &&
+        observed.ready.fresh.length > 0 &&
+        policyOf(service.spec).data.written.length > 0) ||
+      undefined;
+  if (!observed.isCanary && fixesSite(round, step, rollout)) round.deployment.fixesSite = true;
   step.note = [
     !round.isDryRun && noteOf(observed, next, duration),
     next.state === "done" && addressNote(round, service),
@@ -151,7 +158,7 @@ function recordObservation(observed: Observation, next: Transition, { duration }
   if (phase === "finishing")
     append(round.warnings, [...(rollout?.warnings ?? []), ...(siteWatchOf(round)?.warnings ?? [])]);
   const wakeAt = round.isDryRun && !isUnplaced(observed) ? verdict.deadline : round.now + TICK_MS;
-  if (isPhase(next.state)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
+  if (isPhase(next.state) && !isHolding(round.deployment)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
 }
 
 /** Stops a cancelled deployment's steps. An unscheduled job is removed, or it would start later. */

@@ -6,6 +6,7 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { takesShare } from "@creel/shared/kinds/canary";
 import { sectionLabels } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { updateService } from "../../../control/services.ts";
@@ -13,11 +14,12 @@ import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { newCause, stopTasks } from "../../../orchestration/loops/actions.ts";
 import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { replicasIn, withReplicas } from "../../../state/feature-state/scaling-rule.ts";
 import { isJob } from "../../../state/store/mod.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { withLabels } from "../rollback/labels.ts";
 import { setState } from "../rollout/state.ts";
-import { type Round, rejectionOf } from "../round.ts";
+import { type Round, rejectionOf, serviceIn } from "../round.ts";
 import { addedProtections } from "./added-protections.ts";
 import {
   convertedData,
@@ -67,11 +69,15 @@ export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep
     const isRollingBack = service.updateStatus?.state.startsWith("rollback");
     // An earlier version of an authentication service may let every request pass.
     const isNeeded = authServices.includes(step.service) && step.state !== "failed";
-    const reason = isRollingBack
-      ? undefined
-      : ((isNeeded ? "not rolled back, because a new protection needs it" : undefined) ??
-        reasonToSkipRollback(round, updated, data) ??
-        rollBackService(round, service, specs.get(step.service) ?? before));
+    const restored = specs.get(step.service) ?? before;
+    // Whatever kept a canary would give it to all visitors. The old version has run all the time.
+    const rollBack = (): string | undefined =>
+      takesShare(round.deployment, step.service)
+        ? rollBackService(round, service, withLaterScaling(round, service, restored))
+        : ((isNeeded ? "not rolled back, because a new protection needs it" : undefined) ??
+          reasonToSkipRollback(round, updated, data) ??
+          rollBackService(round, service, restored));
+    const reason = isRollingBack ? undefined : rollBack();
     step.note = reason ?? "";
     if (reason !== undefined) return [];
     const { keepsOld, traffic } = updatePlanOf(view, service);
@@ -84,6 +90,14 @@ export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep
     if (!isRollingBack) append(actions, stopTasks(waiting, newCause(CauseKind.CAUSE_ROLLBACK)));
     return step;
   });
+}
+
+/** Keeps a number of replicas that does not come from the release. */
+function withLaterScaling(round: Round, { spec }: Service, restored: ServiceSpec): ServiceSpec {
+  const replicas = replicasIn(spec);
+  return replicas === replicasIn(serviceIn(round, spec.name).spec)
+    ? restored
+    : withReplicas(restored, replicas);
 }
 
 function reasonToSkipRollback(

@@ -1,7 +1,10 @@
 // Reads both sides of the check for losses from the store, and decides which losses are accepted.
+
 import { isDeepStrictEqual } from "node:util";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { PathKind } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy, Deployment, Loss, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { openCanary, takesShare } from "@creel/shared/kinds/canary";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { recordOf } from "@creel/shared/kinds/stack-record";
 import { refuseLosses, repositoriesOf, toLoss, withAccepted } from "@creel/shared/losses";
@@ -41,7 +44,7 @@ export function runningSpecs(view: StoreView, name: string): ComparedStack {
 }
 
 /** The stack as it runs. A key has a fallback if a deployment that began has given it its current value that way. */
-export function runningStack(view: StoreView, name: string): ComparedStack {
+export function runningStack(view: StoreView, name: string, restored: ServiceSpec[] = []): ComparedStack {
   const begun = deploymentsOf(view, name).filter(({ startedAt }) => startedAt > 0);
   const recorded = Map.groupBy(
     begun.flatMap(({ content }) => withFiles(contentOf(view, content))),
@@ -49,8 +52,8 @@ export function runningStack(view: StoreView, name: string): ComparedStack {
   );
   const stack = runningSpecs(view, name);
   const services = stack.services.map((running): ComparedService => {
-    const { spec } = running;
-    const service = { ...running, files: runningFiles(view, name, spec) };
+    const spec = restored.find((each) => each.name === running.spec.name) ?? running.spec;
+    const service = { ...running, spec, files: runningFiles(view, name, spec) };
     const fallbacks = (recorded.get(spec.name) ?? []).flatMap((each) =>
       each.fallbacks.filter(({ key }) => isDeepStrictEqual(settingAt(each, key), settingAt(service, key))),
     );
@@ -58,6 +61,17 @@ export function runningStack(view: StoreView, name: string): ComparedStack {
   });
   // A migration brings the data that Docker has.
   return { ...stack, services, removed: migrationOf(view, name) ? [] : removedServices(view, name) };
+}
+
+/** The stack that a deployment finds when it starts: it ends a canary, whose values and mounts are therefore not lost. */
+function stackWithoutCanary(view: StoreView, name: string): ComparedStack {
+  const canary = deploymentsOf(view, name).find(openCanary);
+  const before = contentOf(view, canary?.before ?? "").services.map(({ spec }) => spec);
+  return runningStack(
+    view,
+    name,
+    before.filter((spec) => canary && takesShare(canary, spec.name)),
+  );
 }
 
 /** The stack that a rollback finds when it starts: it cancels the running deployment, which restores that one's mounts. */
@@ -124,7 +138,7 @@ export function checkRequestedLosses(
   scope: Pick<Deployment, "untouched" | "remove">,
   content: StackContent,
 ): Pick<Deployment, "losses" | "acceptLosses"> {
-  const running = (request.content ? runningStack : stackBeforeRollback)(view, request.stack);
+  const running = (request.content ? stackWithoutCanary : stackBeforeRollback)(view, request.stack);
   if (!request.content) {
     const losses = rollbackLosses(running, wantedStack(running, scope, content), request.acceptLosses);
     if (!request.onlyListsLosses) refuseLosses(losses.map(toLoss));
@@ -134,7 +148,7 @@ export function checkRequestedLosses(
   const acceptLosses = [...request.acceptLosses, ...lossesOfReset(view, request, running, wanted)];
   // A loss that a deployment ahead has accepted is checked again when this one starts.
   const ahead = deploymentsOf(view, request.stack)
-    .filter((each) => !request.immediate && !hasEnded(each) && !each.cancellation)
+    .filter((each) => !request.immediate && !hasEnded(each) && !each.cancellation && !openCanary(each))
     .flatMap(({ losses }) => losses.map(({ name }) => name));
   const losses = judgeLosses(running, wanted, acceptLosses).filter(
     ({ name, accepted }) => accepted || !ahead.includes(name),

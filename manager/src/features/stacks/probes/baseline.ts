@@ -6,7 +6,7 @@ import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { mayServePort } from "../../../state/serving/ports.ts";
 import { acceptsTraffic, canProbeTasks, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
-import { isSettled, type ProbeContext } from "./probe.ts";
+import { isChanging, isSettled, type ProbeContext } from "./probe.ts";
 import { checkFor, siteOf } from "./site-map.ts";
 import { NO_VISITS, sum } from "./statistics.ts";
 import type { RolloutState } from "./task-check.ts";
@@ -31,7 +31,7 @@ export async function takeBaseline(
   const tasks = baselineTasks(view, rollout);
   const { checks } = policyOf(service.spec);
   const baseline: Baseline = { answers: {}, pages: {}, visits: NO_VISITS };
-  const followsChange = deployment.steps.some((step) => step.changes && isSettled(step));
+  const followsChange = deployment.steps.some((step) => isChanging(step) && isSettled(step));
   const takePage = async (check: Check): Promise<void> => {
     for (const task of tasks.slice(0, 2)) {
       // Force the previous spec's port, even for a task that the update retains.

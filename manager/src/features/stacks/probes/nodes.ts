@@ -10,6 +10,7 @@ import { VISIT_COUNTER } from "../../../diagnostics/proxies/counters.ts";
 import { type SamplerDependencies, sampleProxies } from "../../../diagnostics/proxies/sampler.ts";
 import { canProbeTasks } from "../../../state/store/mod.ts";
 import { nodeCaller } from "../node-resources.ts";
+import { type CanaryTraffic, readCanaryTraffic } from "./canary-counts.ts";
 
 /** A probe's requests take a second in all, and the last may time out twice: once per protocol tried. */
 const PROBE_TIMEOUT_MS = 15_000;
@@ -18,6 +19,7 @@ const PROBE_TIMEOUT_MS = 15_000;
 export interface ProbeClient {
   probe(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
   countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
+  countCanary(nodes: Node[], canaryId: string): Promise<CanaryTraffic>;
   runningTasks(node: Node | undefined, taskIds: string[]): Promise<string[] | undefined>;
 }
 
@@ -31,6 +33,7 @@ export function grpcProbeClient(io: SamplerDependencies): ProbeClient {
       return (await call(node, (calls) => calls.ask(request)))?.answers ?? [];
     },
     countVisits: async (node) => node && (await sampleProxies(io, VISIT_COUNTER, [node]))[0]?.value,
+    countCanary: (nodes, canaryId) => readCanaryTraffic(io, nodes, canaryId),
     runningTasks: async (node, ids) => (await call(node, (calls) => calls.whichRun({ ids })))?.ids,
   };
 }

@@ -25,7 +25,11 @@ export interface ProbeContext extends Pick<ControllerContext, "view" | "propose"
 
 /** Whether the step's service is already serving its target version. */
 export const isSettled = (step: DeploymentStep): boolean =>
-  !step.changes || step.servingSince > 0 || isStepOver(step);
+  !isChanging(step) || step.servingSince > 0 || isStepOver(step);
+
+/** Whether the deployment changes the service, unless that waits for the promotion of a canary. */
+export const isChanging = ({ changes, awaitsPromotion }: DeploymentStep): boolean =>
+  changes && !awaitsPromotion;
 
 /** Whether a task is ready without ever having opened this published port. That causes a warning, and needs no probe. */
 export const isUnusedPort = (task: TaskRecord | undefined, { isRoute, port }: Check): boolean =>

@@ -4,7 +4,7 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Answer, type Check } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { ANY_HOST, checksOf, type LabelledRoute, policyOf } from "@creel/shared/policy";
-import { addressedTasks } from "../../../state/feature-state/mod.ts";
+import { addressedTasks, readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { canProbeTasks, type StoreView, stackOf, type TaskRecord } from "../../../state/store/mod.ts";
 import { type Claim, claimsOf } from "../../sites/claims.ts";
 import type { ProbeClient } from "./nodes.ts";
@@ -28,6 +28,8 @@ export function siteOf(
     `${check.https ? "https" : "http"}://${check.host}${own ? prefixOf(own) : ""}${check.path}`,
   );
 
+  const isCanary =
+    task.specVersion === service.specVersion && updatePlanOf(view, service).canary !== undefined;
   const byPort = ({ protocol, hostname, host, port, pathname, search }: URL): Send | undefined =>
     protocol === "http:" && hostname === check.host && ["", `${check.port}`].includes(port)
       ? sender(service, task, { ...check, host, path: pathname + search })
@@ -44,7 +46,8 @@ export function siteOf(
     const path = (url.pathname.slice(prefixOf(route).length) || "/") + url.search;
     if (route.redirect)
       return async () => Answer.fromPartial({ status: 308, content: { location: route.redirect + path } });
-    const to = owner.id === service.id ? task : settledTask(view, owner);
+    const to =
+      owner.id === service.id ? task : (isCanary && canaryTask(view, owner)) || settledTask(view, owner);
     const [ofRoute] = checksOf(policyOf(owner.spec), [route]);
     const https = route.https === "redirect" || url.protocol === "https:";
     return to && ofRoute?.path
@@ -69,6 +72,12 @@ export function checkFor({ previousSpec, specVersion }: Service, task: TaskRecor
 /** A task that gets traffic and can be probed, of the newest version. */
 export function probedTask(view: StoreView, service: Service): TaskRecord | undefined {
   return addressedTasks(view, service).findLast(({ nodeId }) => canProbeTasks(view.node(nodeId)));
+}
+
+/** A canary's visitors get the new version of every service that has one. */
+function canaryTask(view: StoreView, service: Service): TaskRecord | undefined {
+  if (!updatePlanOf(view, service).canary) return undefined;
+  return readyTasks(view, service).fresh.find(({ nodeId }) => canProbeTasks(view.node(nodeId)));
 }
 
 /** A service that has yet to get its new version cannot have the new page's assets. */

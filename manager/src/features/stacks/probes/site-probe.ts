@@ -8,6 +8,7 @@ import {
   type WatchedPage,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { isHolding } from "@creel/shared/kinds/canary";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf } from "@creel/shared/policy";
@@ -27,7 +28,15 @@ import { isRecovering } from "../unrelated-failures.ts";
 import { type AuthFailure, authBaseline, authFailure, isAuthPage } from "./forward-auth.ts";
 import { INTERVAL_MS } from "./page.ts";
 import { isBroken, type LoadedPage, mayBeStarting, pageRegression, pageWarnings } from "./page-comparison.ts";
-import { GRACE_MS, isSettled, isUnusedPort, type ProbeContext, report, TICK_MS } from "./probe.ts";
+import {
+  GRACE_MS,
+  isChanging,
+  isSettled,
+  isUnusedPort,
+  type ProbeContext,
+  report,
+  TICK_MS,
+} from "./probe.ts";
 import { probedTask, siteOf } from "./site-map.ts";
 import { type Period, SiteVisits } from "./site-visits.ts";
 import { readsOf, visitsOf, writesOf } from "./visits.ts";
@@ -39,7 +48,7 @@ export const pageKey = ({ name, path }: Check): string => `${name} ${path}`;
 
 /** Whether another service may break the page. Changes to the page's own service are probed per task. */
 export function isAffectedByOthers({ steps }: Deployment, page: WatchedPage): boolean {
-  return isAuthPage(page) || steps.some(({ changes, service }) => changes && service !== page.service);
+  return isAuthPage(page) || steps.some((step) => isChanging(step) && step.service !== page.service);
 }
 
 /** The services whose sites failed before the deployment. */
@@ -50,9 +59,10 @@ export function brokenBefore(watch: SiteWatch | undefined): string[] {
     .map(({ service }) => service);
 }
 
-/** Undefined once nothing is left to probe. */
+/** Undefined once nothing is left to probe, and while a canary waits. */
 export function watchedDeployment(view: StoreView, watch: SiteWatch): Deployment | undefined {
   const deployment = view.of(DEPLOYMENTS).get(watch.deployment);
+  if (isHolding(deployment)) return undefined;
   return deployment && !watch.isOver && (!hasEnded(deployment) || deployment.undone) ? deployment : undefined;
 }
 
@@ -260,7 +270,7 @@ const hasRollout = ({ steps }: Deployment, { spec }: Service): boolean =>
 
 const changedServices = (view: StoreView, { steps }: Deployment): Service[] =>
   steps
-    .flatMap((step) => (step.changes && view.serviceByName(step.service)) || [])
+    .flatMap((step) => (isChanging(step) && view.serviceByName(step.service)) || [])
     .filter((each) => !isJob(each));
 
 /** The services that had no running task for a while. */
@@ -271,7 +281,7 @@ const restartedServices = (view: StoreView, deployment: Deployment): Service[] =
 function affectsVisitors(view: StoreView, deployment: Deployment): boolean {
   const stopping = restartedServices(view, deployment).filter(isUpdating);
   return (
-    deployment.steps.some((step) => step.changes && isSettled(step)) ||
+    deployment.steps.some((step) => isChanging(step) && isSettled(step)) ||
     stopping.some((each) => !isOwnWorker(view, deployment, each))
   );
 }

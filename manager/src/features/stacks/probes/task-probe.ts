@@ -7,6 +7,7 @@ import { readyTasks, rolloutOf } from "../../../state/feature-state/mod.ts";
 import { acceptsTraffic, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { lastNodeOutage } from "../unrelated-failures.ts";
 import { baselineTasks, takeBaseline } from "./baseline.ts";
+import { CanaryProbe } from "./canary-probe.ts";
 import { LivenessCheck } from "./liveness-check.ts";
 import { INTERVAL_MS } from "./page.ts";
 import { type ProbeContext, report } from "./probe.ts";
@@ -34,11 +35,13 @@ export class TaskProbe {
   readonly #checks = new Map<string, TaskCheck[]>();
   /** Keyed by `probationUntil`, which moves when a task is replaced. */
   readonly #livenessChecks = new Map<Millis, LivenessCheck>();
+  readonly #canary: CanaryProbe;
   #checkAt = 0;
   #turn = 0;
 
   constructor(context: ProbeContext) {
     this.#context = context;
+    this.#canary = new CanaryProbe(context);
   }
 
   /** Checks each task until it passes, then one a second, and all again when the probation is over. */
@@ -49,7 +52,8 @@ export class TaskProbe {
       return await this.#report(state, { baseline: await takeBaseline(context, state) });
     const [now, until] = [context.clock.now(), deployment.probationUntil];
     const isLast = until > 0 && now >= until && rollout.lookedAt < until && (await this.#stillRun(state));
-    const tasks = [...withheld, ...fresh];
+    // Visitors judge a canary. Over days, probes would fail a version that is only as flaky as the old one.
+    const tasks = rollout.phase === "canary" ? withheld : [...withheld, ...fresh];
     const checksOf = (task: TaskRecord): TaskCheck[] =>
       this.#checks.getOrInsertComputed(task.id, () =>
         policyOf(service.spec).checks.map((check) => new TaskCheck(context, task, check)),
@@ -103,7 +107,9 @@ export class TaskProbe {
   async checkVisitors(state: RolloutState, stage: CheckStage): Promise<Pick<Rollout, "visits" | "warnings">> {
     const { view, service, rollout, deployment, old, fresh } = state;
     const routes = policyOf(service.spec).checks.filter(({ isRoute }) => isRoute);
-    if (fresh.length === 0 || routes.length === 0) return { visits: 0, warnings: [] };
+    const results = rollout.plan.canary && (await this.#canary.check(state));
+    if (results) await this.#report(state, results);
+    if (results || fresh.length === 0 || routes.length === 0) return { visits: 0, warnings: [] };
     const counts = await visitsOf(view, this.#context.nodes, [...old, ...fresh]);
     const [freshVisits = [], oldVisits = []] = [fresh, old].map((tasks) =>
       tasks.flatMap(({ id }) => counts.get(id) ?? []),

@@ -3,13 +3,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { append } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { type CanaryPlan, Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
 import { isSameTask } from "@creel/shared/spec-differences";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { isJob, isLive, taskPorts } from "../../../state/store/mod.ts";
+import { firstCanaryPlan } from "../canary/share.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import { authUrls } from "../probes/forward-auth.ts";
 import type { Round } from "../round.ts";
@@ -49,9 +50,14 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
     .recordsOfService(service.id)
     .filter((task) => isLive(task) && task.id !== keptTask);
   const stack = contextIn(round.content.services, next.name, round.view);
+  const canary = firstCanaryPlan(round.deployment, service, next);
   beginRollout(round, service.id, next, {
+    canary,
     earlier: earlier.map(({ id }) => id),
-    overlap: Overlap[updateOrder(policyOf(current), policyOf(next, stack)).overlap],
+    // a canary has a route, so it speaks HTTP
+    overlap: canary
+      ? Overlap.OVERLAP_ALWAYS
+      : Overlap[updateOrder(policyOf(current), policyOf(next, stack)).overlap],
     isInternal: hasPooledCallers(next, round.content),
   });
 }
@@ -60,7 +66,12 @@ export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
   mode?.$case === "replicated" && mode.value.replicas === 0;
 
 /** Puts a service on probation, unless its tasks are meant to exit. */
-export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: Partial<Rollout> = {}): void {
+export function beginRollout(
+  round: Round,
+  id: string,
+  spec: ServiceSpec,
+  { canary, ...more }: Partial<Rollout> & { canary?: CanaryPlan | undefined } = {},
+): void {
   const { view, deployment } = round;
   const hasChecks = policyOf(spec).checks.length > 0;
   if (isJob({ spec }) || policyOf(spec).isPeriodic) return;
@@ -70,7 +81,7 @@ export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: 
   if (stored?.deployment === deployment.id) return;
   const passed = round.isDryRun || deployment.immediate === true;
   const needsClearance = (hasChecks || isInternalServer(spec, round.content)) && !passed;
-  const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [] };
+  const plan = { isSupervised: true, needsClearance, cleared: more.earlier ?? [], canary };
   const rollout = Probation.fromPartial({ id, deployment: deployment.id, hasChecks, passed, plan, ...more });
   const canOverlap = startsBeside(rollout);
   const needsBaseline = !canOverlap && baselineTasks(view, rollout).length > 0;
@@ -82,6 +93,7 @@ export function beginRollout(round: Round, id: string, spec: ServiceSpec, more: 
     isNewComplete: false,
     isOldBroken: false,
     mustDropOld: false,
+    isCanary: canary !== undefined,
   });
   append(round.actions, stopKeptTask(view, stored));
   round.actions.push(

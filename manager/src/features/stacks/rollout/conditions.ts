@@ -24,20 +24,25 @@ import type { Capacity, Conditions, Wait } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 
 export function conditionsOf(observed: Observation): Conditions {
-  const { round, service, rollout, verdict } = observed;
+  const { round, service, rollout, verdict, isCanary } = observed;
   if (hasSchedule(service.spec)) return { hasConverged: true };
   const failures = round.isDryRun ? {} : detectFailures(observed);
   const isLost = lostNodesCause(observed) !== undefined;
+  // the plan, and with it the number of new replicas, follows a promotion one round later
+  const isPlanOutdated = !isCanary && rollout?.plan.canary?.replicas !== undefined;
   const hasConverged =
     verdict.state === "converged" || keepsRunning(observed) || (round.isDryRun && isPlanned(observed));
   return {
     ...failures,
     wait: waitOf(observed, failures.stuck?.code),
     needsBaseline: !!rollout && !startsBeside(rollout) && baselineTasks(round.view, rollout).length > 0,
-    isReady: !isLost && hasAllSlots(observed) && !rollout?.waiting,
-    hasConverged: hasConverged && !isLost,
+    isCanary,
+    isReady: !isLost && !isPlanOutdated && hasAllSlots(observed) && !rollout?.waiting,
+    hasConverged: hasConverged && !isLost && !isPlanOutdated,
     hasNothingToProve: hasNothingToProve(observed),
+    // a canary fails at once, whatever its failure action
     canAbort:
+      !isCanary &&
       isUpdating(service) &&
       service.spec.update?.failureAction !== "continue" &&
       !failsAsBefore(observed, failures.regression),
@@ -45,8 +50,9 @@ export function conditionsOf(observed: Observation): Conditions {
 }
 
 export function capacityOf(observed: Observation, rollout: Rollout, isHalfway: boolean): Capacity {
-  const { round, phase, ready, verdict, deferred } = observed;
+  const { round, phase, ready, verdict, deferred, isCanary } = observed;
   return {
+    isCanary,
     traffic: rollout.plan.traffic,
     canOverlap: startsBeside(rollout),
     isOldComplete: ready.old.length >= Math.min(rollout.earlier.length, verdict.progress.wanted),
@@ -70,7 +76,7 @@ export function meetsDependency(
   const isReplaced = progress.outdated.length === 0;
   if (condition === "started" && isReplaced && progress.started >= progress.wanted) return true;
   if (phase === "finishing") return isReplaced && progress.readyFor(0) >= progress.wanted;
-  const getsTraffic = rollout?.plan.traffic !== "old" || ready.old.length === 0;
+  const getsTraffic = observed.isCanary || rollout?.plan.traffic !== "old" || ready.old.length === 0;
   return phase !== "aborting" && hasAllSlots(observed) && getsTraffic;
 }
 

@@ -47,7 +47,7 @@ export function detectFailures(observed: Observation): RolloutFailures {
   return {
     fatal: updateFailure(observed),
     regression: withPrefix(
-      "failed during probation",
+      phase === "canary" ? "failed as a canary" : "failed during probation",
       regression && probeFailureCause(round.view, regression),
     ),
     urgent: missedDeadline(observed, waits) ?? superseded(observed, waits) ?? awaitedCrash(observed),
@@ -60,7 +60,8 @@ export function detectFailures(observed: Observation): RolloutFailures {
 export function regressionOf(observed: Observation): CheckFailure | undefined {
   const { round, rollout, ready, step, phase } = observed;
   if (!rollout) return undefined;
-  if (rollout.fault) return rollout.fault;
+  // a canary that has passed its probation is judged only by its responses
+  if (rollout.fault || phase === "canary") return rollout.fault;
   const crashed = crashedTask(observed, rollout);
   if (crashed) return { taskId: crashed.id, text: "" };
   const site = phase === "finishing" ? undefined : brokenSiteOf(round, step);

@@ -3,7 +3,7 @@ import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { VerdictCause } from "../../../diagnostics/causes/cause.ts";
 
 /** The states of a service that has its new spec. One without a rollout, such as a job, begins in `finishing`. */
-export type Phase = "baseline" | "starting" | "probation" | "finishing" | "aborting";
+export type Phase = "baseline" | "starting" | "probation" | "canary" | "finishing" | "aborting";
 
 export type State = "waiting" | "due" | "applied" | Phase | "done" | "failed" | "skipped" | "undone";
 
@@ -41,6 +41,8 @@ export interface Conditions extends RolloutFailures {
   hasNothingToProve?: boolean;
   /** An update is under way, which must be paused or rolled back on a failure. */
   canAbort?: boolean;
+  /** The new version is a canary that nobody has promoted. */
+  isCanary?: boolean;
 }
 
 export interface Transition {
@@ -54,11 +56,11 @@ const ABORTED: VerdictCause = { code: "update-failed", text: "failed during prob
 const AFTER_WAITING = { update: "due", probation: "applied", converge: "finishing", none: "done" } as const;
 
 export const isPhase = (state: string): state is Phase =>
-  ["baseline", "starting", "probation", "finishing", "aborting"].includes(state);
+  ["baseline", "starting", "probation", "canary", "finishing", "aborting"].includes(state);
 
 /** The next state. Only the stack's decision leads from `due` to `applied`, and to `undone`. */
 export function transition(state: State, conditions: Conditions): Transition {
-  const { fatal, dependencies, work = "update", regression, hasConverged, wait } = conditions;
+  const { fatal, dependencies, work = "update", regression, hasConverged, wait, isCanary } = conditions;
   if (fatal) return { state: "failed", cause: fatal };
   if (state === "waiting" && dependencies === "failed") return { state: "skipped" };
   if (state === "waiting" && dependencies === "met") return { state: AFTER_WAITING[work] };
@@ -69,9 +71,12 @@ export function transition(state: State, conditions: Conditions): Transition {
     if (conditions.canAbort) return { state: "aborting" };
     if (state !== "finishing") return { state: "failed", cause: regression ?? ABORTED };
   }
-  if (hasConverged && (state === "finishing" || conditions.hasNothingToProve)) return { state: "done" };
+  if (state === "canary") return { state: isCanary ? "canary" : "starting" };
+  if (hasConverged && !isCanary && (state === "finishing" || conditions.hasNothingToProve))
+    return { state: "done" };
+  const passed = isCanary ? "canary" : "finishing";
   if (state !== "finishing" && conditions.isReady)
-    return { state: state === "probation" && conditions.hasPassed ? "finishing" : "probation" };
+    return { state: state === "probation" && conditions.hasPassed ? passed : "probation" };
   // A task was lost for reasons unrelated to the release. Its replacement gets a full probation.
   if (state === "probation") return { state: "starting", wait };
 
@@ -92,6 +97,8 @@ export interface Capacity {
   isOldBroken: boolean;
   /** The old tasks stop before the probation ends: callers may have pooled connections to them, or a user is rolling them back. */
   mustDropOld: boolean;
+  /** Only the share of a canary reaches the new version. */
+  isCanary?: boolean;
 }
 
 type PhasePlan = Pick<UpdatePlan, "startFirst" | "isHeld" | "keepsOld" | "staysOpen" | "traffic">;
@@ -99,6 +106,8 @@ type PhasePlan = Pick<UpdatePlan, "startFirst" | "isHeld" | "keepsOld" | "staysO
 /** The update plan for the updater and the dispatcher in a phase. */
 export function planForPhase(phase: Phase, capacity: Capacity): PhasePlan {
   const { canOverlap, isOldBroken, mustDropOld } = capacity;
+  if (capacity.isCanary)
+    return { startFirst: true, isHeld: false, keepsOld: true, staysOpen: true, traffic: "old" };
   const staysOpen = phase !== "finishing";
   return {
     startFirst: canOverlap,

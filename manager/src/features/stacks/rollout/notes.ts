@@ -10,6 +10,7 @@ import { portWarning } from "../../../diagnostics/causes/ports.ts";
 import { isRecycled } from "../../../orchestration/loops/restart-policy.ts";
 import { fitsSpec } from "../../../orchestration/scheduler/mod.ts";
 import { hasLeft, isDown, isDrained, isPaused, isPerNode, type StoreView } from "../../../state/store/mod.ts";
+import { canaryNote } from "../canary/share.ts";
 import { CHECK_HINT } from "../probes/page-comparison.ts";
 import { hasNoReplicas } from "./begin.ts";
 import { keepsRunning } from "./conditions.ts";
@@ -28,12 +29,13 @@ export function noteOf(observed: Observation, next: Transition, duration: Millis
   if (!rollout || next.state === "failed") return "";
   if (next.state === "done") return unprovenNote(observed, rollout);
   if (next.wait === "WaitingForNode") return "waiting for its node to come back";
+  if (next.state === "canary") return canaryNote(observed);
   if (next.state === "probation" && phase === "probation") return probationNote(observed, rollout, duration);
   return rollout.waiting ? probeFailureCause(round.view, rollout.waiting).text : "";
 }
 
 function probationNote(
-  { round, verdict, ready, deferred }: Observation,
+  { round, verdict, ready, deferred, isCanary }: Observation,
   rollout: Rollout,
   duration: Millis,
 ): string {
@@ -41,10 +43,11 @@ function probationNote(
   const { steps, probationUntil } = round.deployment;
   const old = rollout.plan.traffic === "new" ? " with the old one on standby" : " beside the old one";
   const awaited = steps.find(
-    ({ changes, state, servingSince }) => changes && state !== "done" && servingSince === 0,
+    ({ changes, state, servingSince, awaitsPromotion }) =>
+      changes && !awaitsPromotion && state !== "done" && servingSince === 0,
   );
   return [
-    `the new version ${rollout.hasChecks ? "is serving" : "is running"}${ready.old.length > 0 ? old : ""}, on probation for ${duration / 1000}s`,
+    `the new version ${rollout.hasChecks && !isCanary ? "is serving" : "is running"}${ready.old.length > 0 ? old : ""}, on probation for ${duration / 1000}s`,
     deferred.length > 0 && `no capacity for ${plural(deferred.length, "task")} until then`,
     probationUntil === 0 && awaited && `waiting for ${awaited.service}`,
     siteWatchOf(round)?.error?.text,

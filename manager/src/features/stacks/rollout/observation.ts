@@ -1,5 +1,6 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { takesShare } from "@creel/shared/kinds/canary";
 import type { Rollout } from "@creel/shared/kinds/rollout";
 import { type Verdict, verdictOf } from "../../../diagnostics/causes/verdict.ts";
 import { type ReadyTasks, readyTasks } from "../../../state/feature-state/mod.ts";
@@ -23,6 +24,8 @@ export interface Observation {
   service: Service;
   rollout: Rollout | undefined;
   phase: Phase;
+  /** Its new version is a canary that nobody has promoted. */
+  isCanary: boolean;
   verdict: Verdict;
   /** Ids of the new tasks that have passed their checks or need none. Empty unless traffic is gated on the checks. */
   cleared: string[];
@@ -55,7 +58,8 @@ export function observe(
     .map(({ id }) => id);
   const ready = readyTasks(view, service, rollout && { ...rollout.plan, cleared });
   const deferred = capacity.deferred.filter(({ serviceId }) => serviceId === service.id);
-  return { round, step, service, rollout, phase, verdict, cleared, ready, capacity, deferred };
+  const isCanary = takesShare(deployment, step.service);
+  return { round, step, service, rollout, phase, isCanary, verdict, cleared, ready, capacity, deferred };
 }
 
 /** A dry run skips the probation. */

@@ -33,7 +33,7 @@ export function probationOf(round: Round, services: (Observation & { conditions:
   );
   const isReady = (step: DeploymentStep): boolean => {
     const { phase, conditions } = open.find((each) => each.step === step) ?? {};
-    if (!conditions) return !step.changes || isStepOver(step);
+    if (!conditions) return !step.changes || step.awaitsPromotion || isStepOver(step);
     return (
       phase === "probation" && conditions.isReady === true && !conditions.regression && !conditions.fatal
     );

@@ -1,10 +1,12 @@
 // Derives the stored step, rollout and update plan from a service's state. No other code changes a stored state.
+
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { canaryPlan } from "../canary/share.ts";
 import { capacityOf, hasAllSlots } from "./conditions.ts";
 import { regressionOf } from "./failures.ts";
 import { keeping, taskToKeep } from "./keep-old.ts";
@@ -19,7 +21,7 @@ const MIN_OUT_OF_ROTATION_MS = 2_000;
 export function setState(step: DeploymentStep, { state, cause }: Transition, now: Millis): void {
   if (state !== step.state && (step.state === "waiting" || state === "applied")) step.appliedAt = now;
   if (state === "probation") step.servingSince ||= now;
-  else if (state !== "finishing" && state !== "done") step.servingSince = 0;
+  else if (state !== "canary" && state !== "finishing" && state !== "done") step.servingSince = 0;
   if (cause) Object.assign(step, { error: cause.text, taskId: cause.task?.id ?? "", note: "" });
   step.state = isPhase(state) ? "running" : state;
 }
@@ -44,6 +46,10 @@ export function rolloutWrites(observed: Observation, state: State, probation: Pr
 function planIn(phase: Phase, observed: Observation, rollout: Rollout, { isHalfway }: Probation): UpdatePlan {
   const { round, service, cleared, ready, capacity } = observed;
   const plan = { ...rollout.plan, ...planForPhase(phase, capacityOf(observed, rollout, isHalfway)), cleared };
+  if (plan.canary)
+    plan.canary = canaryPlan(observed, plan.canary, phase === "starting" && plan.traffic === "old");
+  // the proxies count a canary's requests by themselves, and never repeat one on the old version
+  if (plan.canary) return { ...plan, counting: 0 };
   if (phase === "aborting") return { ...plan, keptTask: "", abort: plan.abort ?? regressionOf(observed) };
   // the proxies count from 0 again when the new version begins to serve
   const servesNew = ready.fresh.length > 0 && plan.traffic !== "old";

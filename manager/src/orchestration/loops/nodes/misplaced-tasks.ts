@@ -1,3 +1,4 @@
+import { versionOf } from "../../../state/feature-state/mod.ts";
 import {
   type ChangeSet,
   isDown,
@@ -29,7 +30,7 @@ export function misplacedTasks(view: StoreView, changed: ChangeSet, previous: Ta
 
 function isMisplaced(view: StoreView, task: TaskRecord): boolean {
   if (task.nodeId === "" || !isLive(task) || !task.spec.placement) return false;
-  const service = view.service(task.serviceId);
+  const service = versionOf(view, task);
   const node = view.node(task.nodeId);
   // Tasks of an earlier spec are replaced by the service's update.
   if (!service || !node || !isReplicated(service) || task.specVersion !== service.specVersion) return false;

@@ -1,6 +1,7 @@
 import { append, type Millis, minOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { versionOf } from "../../../state/feature-state/mod.ts";
 import {
   hasFailedDisk,
   inBatches,
@@ -96,7 +97,7 @@ function moveTasks(view: StoreView, tasks: TaskRecord[], cause: Cause, context: 
     const isRunning = task.state === TaskState.TASK_STATE_RUNNING;
     const handover = isRunning ? handoverOf(view, task, context.now) : undefined;
     if (handover?.state === "none")
-      append(created, startHandover(view.service(task.serviceId)!, task, context.newId(), cause));
+      append(created, startHandover(versionOf(view, task)!, task, context.newId(), cause));
     else if (handover?.state === "starting") deadlines.push(handover.until);
     else stop.push(task);
   }

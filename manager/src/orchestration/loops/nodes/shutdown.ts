@@ -5,6 +5,7 @@ import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { dataMounts } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
+import { versionOf } from "../../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
   isJob,
@@ -19,7 +20,7 @@ import { handoverOf, replacementState } from "../handover.ts";
 /** The replicas that are still to be replaced elsewhere before they stop. All other tasks run to the last moment. */
 export function tasksToHandOver(view: StoreView, nodeId: string, now: Millis): TaskRecord[] {
   return view.recordsOnNode(nodeId).filter((task) => {
-    const service = view.service(task.serviceId);
+    const service = versionOf(view, task);
     if (!service || !isReplicated(service) || !acceptsTraffic(task)) return false;
     const isCurrent = !isUpdating(service) && task.specVersion === service.specVersion;
     if (!isCurrent || restartConditionOf(service.spec) === "none" || !mayRunTwice(service, task))

@@ -1,9 +1,11 @@
 // A node reports a task as running once it is healthy and responds on its routes. The leader stores a replacement as starting
 // until it also serves its required ports, so every client and loop sees one meaning of "ready".
+
 import { type Millis, minOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { StatusReport } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { versionOf } from "../../../state/feature-state/mod.ts";
 import { awaitsPorts, isLive, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { changedTasks } from "../changed-services.ts";
 import type { Loop } from "../loop.ts";
@@ -47,7 +49,7 @@ export function readiness(): Loop {
     const deadlines: Millis[] = [];
     for (const id of waiting) {
       const task = view.record(id);
-      const service = task && view.service(task.serviceId);
+      const service = task && versionOf(view, task);
       if (!service || !awaitsPorts(task) || !isLive(task)) {
         waiting.delete(id);
         continue;

@@ -8,7 +8,7 @@ import {
   targetPorts,
 } from "../../../state/serving/ports.ts";
 import { acceptsTraffic, portCondition, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
-import { slotsOf, tasksInSlot } from "../slots.ts";
+import { slotsOf, tasksInSlot, wholeSlot } from "../slots.ts";
 
 /** The ports that a task's predecessor served, and that the task does not. */
 export interface MissingPorts {
@@ -26,9 +26,9 @@ const hasBeenReady = ({ runningSince, desiredState }: TaskRecord): boolean =>
 
 /** The other task of the slot that gets traffic, or else the last that was ready. A cancelled update may have left a later one. */
 export function predecessorOf(view: StoreView, service: Service, task: TaskRecord): TaskRecord | undefined {
-  const earlier = tasksInSlot(view, service, task).filter(
-    (each) => each.id !== task.id && hasBeenReady(each),
-  );
+  // a canary needs the ports of the old version
+  const slot = (task.specVersion === service.specVersion ? wholeSlot : tasksInSlot)(view, service, task);
+  const earlier = slot.filter((each) => each.id !== task.id && hasBeenReady(each));
   return earlier.findLast(acceptsTraffic) ?? earlier.at(-1);
 }
 

@@ -3,7 +3,12 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { EJECTED_TASKS } from "@creel/shared/kinds/site-failures";
 import { isComposeService } from "../../../state/feature-state/compose-services.ts";
-import { isAsleep, unhealthyBackends, wantedReplicas } from "../../../state/feature-state/mod.ts";
+import {
+  isAsleep,
+  mainVersion,
+  unhealthyBackends,
+  wantedReplicas,
+} from "../../../state/feature-state/mod.ts";
 import { hasMembers } from "../../../state/serving/members.ts";
 import { findPortFailures } from "../../../state/serving/ports.ts";
 import {
@@ -62,11 +67,13 @@ function reconcile(
     return markForRemoval(view.recordsOfService(service.id), "the service sleeps");
   }
   const replicas = wantedReplicas(view, service);
+  const main = mainVersion(view, service);
   const filled = new Map<number, TaskRecord[]>();
   const empty = new Map<number, TaskRecord[]>();
   for (const [slot, tasks] of slotsOf(view, service)) {
-    if (tasks.some(isWanted) || hasExitedForGood(service, tasks, context.now))
-      filled.set(slot as number, tasks);
+    const own =
+      main === service ? tasks : tasks.filter(({ specVersion }) => specVersion !== service.specVersion);
+    if (tasks.some(isWanted) || hasExitedForGood(main, own, context.now)) filled.set(slot as number, tasks);
     else empty.set(slot as number, tasks);
   }
 
@@ -74,7 +81,7 @@ function reconcile(
     const quota = remainingTaskQuota(service, view.recordsOfService(service.id));
     const slots = freeSlots(filled, empty, Math.min(replicas - filled.size, quota));
     if (filled.size + slots.length < replicas) throttled.add(service.id);
-    return fillSlots(service, slots, (slot) => empty.get(slot), context);
+    return fillSlots(main, slots, (slot) => empty.get(slot), context);
   }
   const surplus =
     filled.size > replicas ? pickSurplus(view, service, filled, filled.size - replicas, context.now) : [];

@@ -1,7 +1,7 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { updatePlanOf, versionOf } from "../../../state/feature-state/mod.ts";
 import {
   type ChangeSet,
   isDown,
@@ -61,7 +61,7 @@ function endedTasks(view: StoreView, changed: ChangeSet): TaskRecord[] {
 }
 
 function replace(view: StoreView, task: TaskRecord, { now, newId }: LoopContext): Action[] {
-  const service = view.service(task.serviceId);
+  const service = versionOf(view, task);
   if (!service || (isJob(service) && task.state === TaskState.TASK_STATE_COMPLETE)) return [];
   const stop = setDesiredState([task.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_ENDED));
   const slot = tasksInSlot(view, service, task);
@@ -77,7 +77,10 @@ function replace(view: StoreView, task: TaskRecord, { now, newId }: LoopContext)
     nodeId: isPerNode(service) ? task.nodeId : "",
     desiredState: TaskState.TASK_STATE_READY,
   };
-  return [...stop, ...createTasks(service.id, [replacement], restartCause(service, task))];
+  return [
+    ...stop,
+    ...createTasks(service.id, [replacement], restartCause(service, task), service.oldVersion),
+  ];
 }
 
 /** The cause for the replacement of a finished task. `count` is the number of restarts of the same spec version. */

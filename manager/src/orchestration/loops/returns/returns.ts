@@ -1,5 +1,6 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { versionOf } from "../../../state/feature-state/mod.ts";
 import {
   isDrained,
   isFinished,
@@ -49,7 +50,7 @@ export const returns: Loop = (view, changed, { now }) => {
 
 /** Whether the loss of the node was the only reason to stop the task, and there has been no other since. */
 function mayResume(view: StoreView, node: Node, task: TaskRecord): boolean {
-  const service = view.service(task.serviceId);
+  const service = versionOf(view, task);
   if (!service || service.stopped || isFinished(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN)
     return false;
   if (task.stoppedBy?.kind !== CauseKind.CAUSE_NODE_DOWN || isDrained(node)) return false;

@@ -7,7 +7,12 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { HostPorts } from "@creel/shared/host-ports";
-import { hasUntriedVersion, readyTasks, updatePlanOf } from "../../../state/feature-state/mod.ts";
+import {
+  canaryReplicas,
+  hasUntriedVersion,
+  readyTasks,
+  updatePlanOf,
+} from "../../../state/feature-state/mod.ts";
 import { hasMembers } from "../../../state/serving/members.ts";
 import { findPortFailures } from "../../../state/serving/ports.ts";
 import {
@@ -29,6 +34,7 @@ import { withoutPendingPorts } from "../readiness/moved-ports.ts";
 import { slotsOf } from "../slots.ts";
 import { updateStopFirst } from "../successors.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "../update-settings.ts";
+import { keepCanary } from "./canary.ts";
 import { failureOfKeptTasks, failureOfSlots, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
 import {
   busyUntil,
@@ -73,6 +79,10 @@ function withVersionGuard({ meta }: Service, action: Action): Action {
 function advance(view: StoreView, service: Service, context: LoopContext): LoopResult {
   const status = service.updateStatus;
   if (status?.state === "paused" || status?.state === "rollback_paused") return { actions: [] };
+  const canary = canaryReplicas(view, service);
+  if (canary !== undefined && isUpdating(service))
+    return { actions: keepCanary(view, service, canary, context) };
+  if (canary !== undefined) return { actions: [setStatus(service, startedUpdate(context.now))] };
   const unaffected = findUnaffectedTasks(view, service);
   if (unaffected.length > 0) return { actions: adoptTasks(service.id, unaffected) };
   const updating = isUpdating(service);

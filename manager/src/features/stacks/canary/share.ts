@@ -1,0 +1,71 @@
+// Turns a canary's share into replicas and into the plan for the proxies.
+import { createHash } from "node:crypto";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { CanaryPlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { replicasForShare, takesShare } from "@creel/shared/kinds/canary";
+import { stuckText } from "../../../diagnostics/causes/verdict.ts";
+import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
+import type { Observation } from "../rollout/observation.ts";
+import type { Round } from "../round.ts";
+
+/** For a service that is about to get `next`; undefined unless that is a canary. */
+export function firstCanaryPlan(
+  deployment: Deployment,
+  service: Service,
+  next: ServiceSpec,
+): CanaryPlan | undefined {
+  if (!deployment.canary || !takesShare(deployment, next.name)) return undefined;
+  const { secret, percent } = deployment.canary;
+  return {
+    id: createHash("sha256").update(secret).digest("hex").slice(0, 16),
+    secret,
+    replicas: replicasForShare(percent, replicasIn(next)),
+    oldVersion: service.specVersion,
+  };
+}
+
+const wantedReplicas = ({ round, service }: Observation): number =>
+  replicasForShare(round.deployment.canary?.percent ?? 0, replicasIn(service.spec));
+
+/** After the promotion, the visitors stay divided for as long as the others `keepOldVersion`, so that nobody is moved back. */
+export function canaryPlan(
+  observed: Observation,
+  plan: CanaryPlan,
+  keepOldVersion: boolean,
+): CanaryPlan | undefined {
+  if (!observed.isCanary) return keepOldVersion ? { ...plan, replicas: undefined } : undefined;
+  return {
+    ...plan,
+    percent: observed.round.deployment.canary?.servedPercent,
+    replicas: wantedReplicas(observed),
+  };
+}
+
+/** Gives all services the wanted share at once, when they have the replicas for it, and records their figures. */
+export function followShare(
+  { deployment: { canary }, now }: Round,
+  all: ReadonlyMap<string, Observation>,
+): void {
+  if (!canary || canary.promotedAt > 0) return;
+  let isReady = true;
+  for (const service of canary.services) {
+    const observed = all.get(service.name);
+    isReady &&= observed?.phase === "canary" && hasReplicas(observed);
+    if (!observed) continue;
+    service.replicas = wantedReplicas(observed);
+    if (observed.rollout?.figures) service.figures = observed.rollout.figures;
+  }
+  if (!isReady && canary.percent >= (canary.servedPercent ?? 0)) return;
+  canary.servedPercent = canary.percent;
+  canary.since ||= now;
+}
+
+const hasReplicas = (observed: Observation): boolean =>
+  new Set(observed.ready.fresh.map(({ slot }) => slot)).size >= wantedReplicas(observed);
+
+export function canaryNote({ round, verdict }: Observation): string {
+  const percent = round.deployment.canary?.servedPercent;
+  const share = percent !== undefined && `the new version gets ${percent}% of the visitors`;
+  return [share, stuckText(verdict)].filter(Boolean).join("; ");
+}
