@@ -28,17 +28,15 @@ const canariesOf = perView((view) => {
     const percents = planned.filter((each) => each.stack === stack).map(({ percent }) => percent);
     const claims = servedClaims(view).filter(({ service }) => stackOf(service) === stack);
     canaries.set(stack, {
-      id: shortHash(id),
+      id,
       percent: percents.reduce((least: number, each) => Math.min(least, each ?? 0), 100),
       secret: percents.includes(undefined) ? "" : secret,
-      cookie: `creel_canary_${shortHash(stack)}`,
+      cookie: `creel_canary_${hash("sha256", stack).slice(0, 10)}`,
       domains: sharedDomains(claims.map(({ route }) => route.host)),
     });
   }
   return canaries;
 });
-
-const shortHash = (text: string): string => hash("sha256", text).slice(0, 10);
 
 /** For each group of related hosts, the narrowest domain that contains them all. */
 export function sharedDomains(hosts: string[]): string[] {

@@ -13,7 +13,7 @@ fn visit(url: &str, fields: &[(&'static str, &str)]) -> (Box<Visitor>, Parts) {
 }
 
 /// The response's fields, after a task of a service in two versions has sent `cache_control`.
-fn response(mut visitor: Box<Visitor>, host: &str, cache_control: &'static str) -> HeaderMap {
+fn response(mut visitor: Visitor, host: &str, cache_control: &'static str) -> HeaderMap {
     let mut fields = HeaderMap::new();
     fields.insert(CACHE_CONTROL, HeaderValue::from_static(cache_control));
     fields.insert("cdn-cache-control", HeaderValue::from_static("max-age=60"));
@@ -69,22 +69,22 @@ fn only_a_browser_is_redirected_from_the_link_and_never_to_another_host() {
 #[test]
 fn shared_caches_keep_only_immutable_responses_without_a_cookie() {
     let fields = response(
-        visit("/app.js", &[]).0,
+        *visit("/app.js", &[]).0,
         "shop.test",
         "Public, max-age=5, s-maxage=9",
     );
     assert_eq!(fields[CACHE_CONTROL], "private, max-age=5");
     assert_eq!(fields.len(), 1);
-    let fields = response(visit("/app.js", &[]).0, "shop.test", "public, immutable");
+    let fields = response(*visit("/app.js", &[]).0, "shop.test", "public, immutable");
     assert_eq!(fields[CACHE_CONTROL], "public, immutable");
-    let fields = response(visit("/", &[]).0, "shop.test", "public, immutable");
+    let fields = response(*visit("/", &[]).0, "shop.test", "public, immutable");
     assert_eq!(fields[CACHE_CONTROL], "private, immutable");
 }
 
 #[test]
 fn the_hosts_of_a_domain_share_the_cookie() {
     let shared = |host: &str| {
-        let fields = response(visit("/", &[]).0, host, "");
+        let fields = response(*visit("/", &[]).0, host, "");
         let cookies = fields.get_all(SET_COOKIE).into_iter();
         let is_shared = |it: &HeaderValue| it.as_bytes().ends_with(b"; Domain=shop.test");
         cookies.map(is_shared).collect::<Vec<_>>()
