@@ -1,5 +1,6 @@
 import type { Service } from "@creel/shared/api/services";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { openCanary } from "@creel/shared/kinds/canary";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { Workstation } from "../../../cli/src/context.ts";
 import { errorText } from "../../../cli/src/error.ts";
@@ -162,6 +163,15 @@ export class Cluster {
     )
       return true;
     const isRecent = (at = 0): boolean => Number.isFinite(at) && at > now - 1_000;
+    const open = view
+      .of(DEPLOYMENTS)
+      .list()
+      .filter(({ state }) => state === "queued" || state === "running");
+    // a canary that has its share waits for a user
+    const canaries = open
+      .flatMap((each) => openCanary(each) ?? [])
+      .filter((each) => each.servedPercent === each.percent);
+    const held = canaries.flatMap(({ services }) => services.map(({ name }) => name));
     return (
       this.programs.replicas.some(
         (each) =>
@@ -171,11 +181,11 @@ export class Cluster {
       view.cluster().rebalance !== undefined ||
       view
         .services()
-        .some(({ updateStatus }) => updateStatus && ACTIVE_UPDATES.includes(updateStatus.state)) ||
-      view
-        .of(DEPLOYMENTS)
-        .list()
-        .some(({ state }) => state === "queued" || state === "running")
+        .some(
+          ({ spec, updateStatus }) =>
+            ACTIVE_UPDATES.includes(updateStatus?.state ?? "") && !held.includes(spec.name),
+        ) ||
+      open.length > canaries.length
     );
   }
 

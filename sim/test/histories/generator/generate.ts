@@ -2,7 +2,7 @@ import { parseHistory, type Step } from "../history.ts";
 import { Draft, type Weighted } from "./draft.ts";
 import { REQUEST_STEPS } from "./requests.ts";
 import { createService, labelZones, NODE_STEPS, SERVICE_STEPS } from "./services.ts";
-import { createStack, DATA_STEPS, STACK_STEPS } from "./stack.ts";
+import { createStack, DATA_STEPS, STACK_STEPS, tryCanary } from "./stack.ts";
 
 const DRAWS = 6;
 
@@ -44,5 +44,6 @@ export function generateHistory(seed: number): Step[] {
   if (draft.chance(0.6)) labelZones(draft);
   begin(draft);
   for (let i = 0; i < DRAWS; i++) draft.draw(steps);
+  if (draft.keys.has("web") && draft.chance(0.4)) tryCanary(draft, [...steps, from(5, NODE_STEPS)]);
   return parseHistory(draft.lines.join("\n"));
 }

@@ -195,6 +195,31 @@ export const STACK_STEPS: Weighted[] = [
   [1, removeFromOtherProject],
 ];
 
+/** Deploys a canary, and takes some of the `steps` while it waits. */
+export function tryCanary(d: Draft, steps: Weighted[]): void {
+  const start = (): void => {
+    const image = d.chance(0.85) ? d.goodImage() : d.badImage();
+    release(d, image, "web");
+    if (d.keys.has("worker") && d.chance(0.5)) release(d, d.goodImage(), "worker");
+    d.creel(`up --canary=${d.pick(0, 10, 50)}%`);
+  };
+  if (!d.lines.some((line) => line.includes(SITE))) {
+    edit(d, "web", `${SITE} ports=`);
+    d.creel("up");
+  }
+  start();
+  for (let count = d.int(1, 3); count > 0; count--)
+    d.draw([
+      [2, () => d.creel(`stack promote --to=${d.pick(1, 30, 100)}%`)],
+      [2, () => d.creel(`service scale shop_web=${d.int(1, 6)}`)],
+      [1, () => d.add("leader: crash")],
+      [1, start],
+      [4, () => d.draw(steps)],
+    ]);
+  d.creel(d.pick("stack promote", "stack promote", "stack rollback", "stack cancel", "up", "down"));
+  if (d.chance(0.3)) d.creel("stack rollback");
+}
+
 function prune(d: Draft): void {
   for (let node = 1; node <= d.managers + d.workers; node++)
     d.add(

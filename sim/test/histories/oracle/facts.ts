@@ -1,5 +1,7 @@
 // What the checks read from steps and specs.
+
 import type { Node } from "@creel/shared/api/nodes";
+import type { Deployment } from "@creel/shared/api/stacks";
 import { argumentsOf, isCommand, optionsOf, splitPair } from "../history.ts";
 import type { Observation, ObservedService, Outcome, Round, Violation } from "../observation.ts";
 import { STACK } from "../repository.ts";
@@ -102,3 +104,12 @@ export const nameOf = (node: Node): string => node.Description?.Hostname ?? "";
 export function maxPerNode(service: ObservedService): number {
   return hasHostPort(service) ? 1 : service.Spec.TaskTemplate.Placement?.MaxReplicas || Infinity;
 }
+
+/** The deployment whose canary waits for its promotion. */
+export const canaryOf = ({ deployments }: Observation): Deployment | undefined =>
+  deployments.find(({ Canary }) => Canary?.State === "holding" || Canary?.State === "starting");
+
+export const startsCanary = (step: Outcome): boolean =>
+  isCommand(step, "up") && optionsOf(step).has("canary");
+export const isPromotion = (step: Outcome): boolean =>
+  isCommand(step, "stack promote") && !optionsOf(step).has("to");

@@ -1,7 +1,8 @@
 import type { Round, Violation } from "../observation.ts";
 import { availability } from "./availability.ts";
+import { canaries, withoutEndedCanary } from "./canaries.ts";
 import { data } from "./data.ts";
-import type { Checker } from "./facts.ts";
+import type { Checker, Report } from "./facts.ts";
 import { placement } from "./placement.ts";
 import { protections } from "./protections.ts";
 import { releases } from "./releases.ts";
@@ -15,6 +16,7 @@ export const GUARANTEES: string[] = ["1", "2", "3", "4", "5", "6", "7"];
 export class Oracle {
   /** How often each guarantee applied. */
   readonly checked = new Map<string, number>();
+  readonly #canaries = canaries();
   readonly #checkers: Checker[] = [
     replacements(),
     placement,
@@ -27,12 +29,14 @@ export class Oracle {
 
   check(round: Round): Violation[] {
     const violations: Violation[] = [];
-    for (const checker of this.#checkers)
-      checker(round, (check, detail, isStillTrue) => {
-        const [guarantee = ""] = check.split("-");
-        this.checked.set(guarantee, (this.checked.get(guarantee) ?? 0) + 1);
-        if (detail) violations.push({ check, detail, ...(isStillTrue && { isStillTrue }) });
-      });
+    const report: Report = (check, detail, isStillTrue) => {
+      const [guarantee = ""] = check.split("-");
+      this.checked.set(guarantee, (this.checked.get(guarantee) ?? 0) + 1);
+      if (detail) violations.push({ check, detail, ...(isStillTrue && { isStillTrue }) });
+    };
+    this.#canaries(round, report);
+    const compared = withoutEndedCanary(round);
+    for (const checker of this.#checkers) checker(compared, report);
     return violations;
   }
 }

@@ -4,14 +4,17 @@ import { argumentsOf, isCommand, optionsOf } from "../history.ts";
 import type { ObservedService, Round } from "../observation.ts";
 import {
   type Checker,
+  canaryOf,
   hasData,
   imageOf,
   isInStack,
+  isPromotion,
   isStackCommand,
   keyOf,
   lastingServices,
   type Report,
   scopeOf,
+  startsCanary,
   stepsOn,
   tagOf,
 } from "./facts.ts";
@@ -36,13 +39,18 @@ export function releases(): Checker {
       for (const name of scopeOf(step)) {
         const release = `${name} ${step.checkout.services[keyOf(name)]?.image}`;
         asked.add(release);
-        (step.exitCode === 0 ? accepted : rejected).add(release);
+        // only a promotion accepts a canary
+        (step.exitCode === 0 && !startsCanary(step) ? accepted : rejected).add(release);
       }
+    const held = canaryOf(round.after)?.Canary?.Services.map(({ Name }) => Name) ?? [];
     for (const [name, service] of round.after.services) {
+      if (held.includes(name)) continue;
       const release = `${name} ${tagOf(service)}`;
       const isNamed = stepsOn(round, name).some(
         (step) =>
-          isCommand(step, "service") || (isCommand(step, "stack rollback") && argumentsOf(step).length > 0),
+          isCommand(step, "service") ||
+          isPromotion(step) ||
+          (isCommand(step, "stack rollback") && argumentsOf(step).length > 0),
       );
       if (isInStack(name) && stepsOn(round, name).length > 0 && !isNamed && !asked.has(release))
         report(
@@ -58,6 +66,7 @@ function checkCompleted(round: Round, report: Report): void {
   const [step, second] = round.steps.filter(isStackCommand);
   if (!step || second || step.exitCode !== 0 || !isCommand(step, "up") || optionsOf(step).has("detach"))
     return;
+  if (startsCanary(step)) return;
   for (const name of scopeOf(step).filter((each) => stepsOn(round, each).length === 1)) {
     const [before, after] = [round.before.services.get(name), round.after.services.get(name)];
     const { image: tag = "", "deploy.update_config.failure_action": action } =

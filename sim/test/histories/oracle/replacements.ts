@@ -12,6 +12,7 @@ import {
   maxPerNode,
   nameOf,
   replicasOf,
+  startsCanary,
   stepsOn,
 } from "./facts.ts";
 
@@ -65,7 +66,8 @@ export function replacements(): Checker {
     for (const name of round.after.services.keys()) {
       const [step, second] = stepsOn(round, name);
       const isComplete = step?.exitCode === 0 && !second && !optionsOf(step).has("detach");
-      if (isComplete && isCommand(step, "up")) deployed.set(name, containerIn(step, name));
+      if (isComplete && isCommand(step, "up") && !startsCanary(step))
+        deployed.set(name, containerIn(step, name));
     }
   };
 }
