@@ -1,5 +1,8 @@
 import { isCreelError } from "@creel/shared";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { isHolding } from "@creel/shared/kinds/canary";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { whyNotConverged } from "../checks/convergence.ts";
 import { Faults } from "../faults.ts";
@@ -21,6 +24,8 @@ import { Visitors } from "./visitors.ts";
 
 const STEP_MS = 500;
 const RETRY_MS = 15_000;
+/** Every third release is a canary, which is promoted once it has had its share for a while. */
+const CANARY = { every: 3, percent: 10, holdMs: 30_000 };
 const MAX_PAUSE_MS = 15_000;
 /** Time allowed for a deployment to finish, or the cluster to converge, after the last fault. */
 const TIMEOUT_MS = 600_000;
@@ -59,7 +64,8 @@ class Releases {
       await world.advance(world.random.next() * MAX_PAUSE_MS);
       const number = ++this.#number;
       const release = world.chance(0.4) ? goodRelease(number) : badRelease(world, number);
-      const deployment = await this.#deploy(release, Math.max(end - world.time.now, 0) + TIMEOUT_MS);
+      const percent = number % CANARY.every === 0 ? CANARY.percent : undefined;
+      const deployment = await this.#deploy(release, Math.max(end - world.time.now, 0) + TIMEOUT_MS, percent);
       if (!deployment || world.time.now > end) break;
       if (!isGood(release)) world.coverage.record("bad releases stopped under faults");
       else if (deployment.state === "completed")
@@ -79,10 +85,15 @@ class Releases {
   }
 
   /** Retries until the managers have the deployment, and waits for it to finish. A bad release must not succeed. */
-  async #deploy(release: Release, timeoutMs: number): Promise<Deployment | undefined> {
+  async #deploy(
+    release: Release,
+    timeoutMs: number,
+    canaryPercent?: number,
+  ): Promise<Deployment | undefined> {
     const world = this.#world;
     const text = releaseText(release);
     const end = world.time.now + timeoutMs;
+    let promoteAt: number | undefined;
     for (let askAt = 0; world.time.now < end && world.failure === undefined; await world.advance(STEP_MS)) {
       const found = this.#deploymentOf(text);
       if (found && hasEnded(found)) {
@@ -91,9 +102,18 @@ class Releases {
         if (found.state === "completed" && !isGood(release)) world.fail(`${text} was called a success`);
         return found;
       }
+      if (isHolding(found)) {
+        promoteAt ??= world.time.now + CANARY.holdMs;
+        if (world.time.now < promoteAt) this.#checkCanary(release);
+        else if (world.time.now >= askAt) {
+          askAt = world.time.now + RETRY_MS;
+          const value = { stack: STACK, author: "", number: 0 };
+          void this.#send(`promote ${text}`, { $case: "promoteCanary", value });
+        }
+      }
       if (found || world.time.now < askAt) continue;
       askAt = world.time.now + RETRY_MS;
-      void this.#send(release);
+      void this.#send(`deploy ${text}`, { $case: "deploy", value: { ...deployOf(release), canaryPercent } });
     }
     world.fail(`the deployment of ${text} does not end`);
     return undefined;
@@ -106,14 +126,30 @@ class Releases {
     return view && deploymentsOf(view, STACK).findLast((each) => releaseText(releaseOf(view, each)) === text);
   }
 
-  async #send(release: Release): Promise<void> {
+  /** Until the promotion, the new version has one replica, and the worker waits. */
+  #checkCanary({ worker }: Release): void {
+    const world = this.#world;
+    const view = world.view();
+    const web = view?.serviceByName(WEB);
+    if (!view || !web || !isHolding(deploymentsOf(view, STACK).at(-1))) return;
+    const wanted = view
+      .recordsOfService(web.id)
+      .filter(({ desiredState }) => desiredState <= TaskState.TASK_STATE_RUNNING);
+    const slots = new Set(
+      wanted.filter(({ specVersion }) => specVersion === web.specVersion).map(({ slot }) => slot),
+    );
+    if (slots.size > 1) world.fail(`a canary of ${CANARY.percent}% has ${slots.size} replicas`);
+    if (view.serviceByName(WORKER)?.spec.task.container.image === worker)
+      world.fail("the worker was updated before the promotion");
+  }
+
+  async #send(description: string, kind: ControlRequest["kind"]): Promise<void> {
     const world = this.#world;
     const machine = world.pick(world.managers());
     if (!machine?.manager) return;
-    const description = `deploy ${releaseText(release)}`;
     world.trace.log("user", `to ${machine.name}: ${description}`);
     try {
-      await machine.manager.control({ kind: { $case: "deploy", value: deployOf(release) } });
+      await machine.manager.control({ kind });
     } catch (error) {
       if (!isCreelError(error)) throw error;
       world.trace.log("user", `from ${machine.name}: ${description}: ${error.message}`);

@@ -203,9 +203,10 @@ export function tryCanary(d: Draft, steps: Weighted[]): void {
     if (d.keys.has("worker") && d.chance(0.5)) release(d, d.goodImage(), "worker");
     d.creel(`up --canary=${d.pick(0, 10, 50)}%`);
   };
-  if (!d.lines.some((line) => line.includes(SITE))) {
-    edit(d, "web", `${SITE} ports=`);
-    d.creel("up");
+  // otherwise, the canary is often refused
+  if (d.chance(0.8)) {
+    edit(d, "web", `image=app:${d.serial()} ${SITE} ports= deploy.update_config.order=`);
+    d.creel("up web");
   }
   start();
   for (let count = d.int(1, 3); count > 0; count--)
