@@ -173,6 +173,21 @@ export class SimulatedEngine {
         await this.#delay(ms);
         return await work();
       });
+    const startContainer: Engine["startContainer"] = (id) =>
+      call(2, () => {
+        this.#start(id);
+        const container = this.#get(id);
+        const exited = this.#wait(id);
+        const exit = process.external(() => exited);
+        // its error is thrown where it is awaited
+        exit.catch(() => {});
+        return {
+          container: { ...container, state: { ...container.state } },
+          listeners: this.listenersOf(id),
+          waitedMs: 0,
+          exit,
+        };
+      });
     return {
       describe: () =>
         call(1, () => ({
@@ -205,8 +220,15 @@ export class SimulatedEngine {
         call(2, () =>
           [...this.containers.values()].filter((container) => container.spec?.labels[label] !== undefined),
         ),
-      createContainer: (name, spec, reuse) => call(2, () => this.#create(name, spec, reuse)),
-      startContainer: (id) => call(2, () => this.#start(id)),
+      async createContainer(name, spec, reuse, start) {
+        const id = await call(2, () => this.#create(name, spec, reuse));
+        if (!start) return { id };
+        const started = startContainer(id);
+        // its error is thrown where it is awaited
+        started.catch(() => {});
+        return { id, started: () => started };
+      },
+      startContainer,
       stopContainer: (id, grace) => call(1, () => this.#stop(id, grace)),
       removeContainer: (id) =>
         call(10, () => {

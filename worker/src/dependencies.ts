@@ -11,7 +11,7 @@ import type {
   ListeningReply,
   Mount,
 } from "@creel/shared/gen/engine/v1/container.ts";
-import type { RegistryAuth, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { RegistryAuth, Started, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 
 /** The parts of creel-engine that the worker uses. Methods reject with a `CreelError`. */
@@ -26,9 +26,17 @@ export interface Engine {
   containersWithLabel(label: string): Promise<Container[]>;
   /** All running and stopped containers. */
   allContainers(): Promise<Container[]>;
-  /** Returns the container's id. If possible, the stopped container `reuse` gets the name and spec instead of a new one. */
-  createContainer(name: string, spec: ContainerSpec, reuse?: string): Promise<string>;
-  startContainer(id: string): Promise<void>;
+  /**
+   * If possible, the stopped container `reuse` gets the name and spec instead of a new one. With `start`, the engine may go on to
+   * start it.
+   */
+  createContainer(
+    name: string,
+    spec: ContainerSpec,
+    reuse?: string,
+    start?: StartOptions,
+  ): Promise<CreatedContainer>;
+  startContainer(id: string, start?: StartOptions): Promise<StartedContainer>;
   /** SIGTERM (or the container's own signal), then SIGKILL after `graceSeconds`. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;
   /** Removes the container and its anonymous volumes; kills it first if it is running. */
@@ -64,6 +72,22 @@ export interface Engine {
    * engine hangs, until the signal aborts.
    */
   watchContainers(onChange: (id: string) => void, signal: AbortSignal, onUnresponsive: () => void): void;
+}
+
+export interface StartOptions {
+  /** How long the engine may wait for the container's first open TCP port before it answers. */
+  listenTimeoutMs: number;
+}
+
+export interface CreatedContainer {
+  id: string;
+  /** Waits for the start. Absent if the engine does not start the container. */
+  started?: () => Promise<StartedContainer>;
+}
+
+/** What the engine has seen of a container that it has started, and the end of that run. */
+export interface StartedContainer extends Started {
+  exit: ReturnType<Engine["waitContainer"]>;
 }
 
 /** A task with the files that were sent for it. */

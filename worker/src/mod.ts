@@ -4,18 +4,22 @@ export { BuildNodeClient } from "./builds/client.ts";
 export { serveBuilds } from "./builds/service.ts";
 export { CloneGuard, type NodeIdentityState } from "./clones.ts";
 export type {
+  CreatedContainer,
   DispatcherConnector,
   DispatcherStream,
   Engine,
   HostPaths,
   HttpProxy,
   ProbeFailure,
+  StartedContainer,
+  StartOptions,
 } from "./dependencies.ts";
 export { MigratedLayers } from "./docker/layers.ts";
 export { doDockerStep } from "./docker/steps.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";
+export { taskContainers } from "./engine/task-containers.ts";
 export { volumeFacts } from "./engine/volume-facts.ts";
 export { type LeasedContainer, type LeasedContainers, LeaseRenewer } from "./failover/lease-renewer.ts";
 export { type LeasePorts, leasePorts, leaseRenewal } from "./failover/renewal.ts";

@@ -3,7 +3,7 @@ import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container, type ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
-import type { Engine } from "../src/mod.ts";
+import type { CreatedContainer, Engine, StartedContainer, StartOptions } from "../src/mod.ts";
 
 /** An in-memory engine whose containers are only records. A test stops them with {@link exit}. */
 export class SimulatedEngine implements Engine {
@@ -53,16 +53,30 @@ export class SimulatedEngine implements Engine {
   async allContainers() {
     return [...this.records.values()];
   }
-  async createContainer(name: string, spec: ContainerSpec, reuse?: string) {
+  async createContainer(
+    name: string,
+    spec: ContainerSpec,
+    reuse?: string,
+    start?: StartOptions,
+  ): Promise<CreatedContainer> {
     this.#call(`create ${name}`);
     const id = reuse ?? `c-${this.records.size + 1}`;
     const health = spec.healthcheck ? "starting" : "";
     this.records.set(id, Container.fromPartial({ id, name, spec, state: { status: "created", health } }));
-    return id;
+    if (!start) return { id };
+    const started = this.startContainer(id);
+    // its error is thrown where it is awaited
+    started.catch(() => {});
+    return { id, started: () => started };
   }
-  async startContainer(id: string) {
+  async startContainer(id: string): Promise<StartedContainer> {
     this.#call(`start ${id}`);
     Object.assign(this.#get(id).state!, { status: "running", pid: 100 });
+    const exit = this.waitContainer(id);
+    // its error is thrown where it is awaited
+    exit.catch(() => {});
+    const listeners = await this.listeners(id).catch(() => undefined);
+    return { container: this.records.get(id), listeners, waitedMs: 0, exit };
   }
   async stopContainer(id: string) {
     this.#call(`stop ${id}`);

@@ -234,6 +234,8 @@ describe("tasks", () => {
 
   it("logs the cause of an unexpected failure, without the values of its spec", async () => {
     const { engine, tasks, reached, logged } = setUp();
+    // without listeners, the answer to the start does not spare an inspection
+    engine.listeners = () => Promise.reject(new Error("hidden sockets"));
     engine.inspectContainer = async (id) => ({
       ...engine.records.get(id)!,
       get state(): never {
@@ -343,7 +345,7 @@ describe("tasks", () => {
     const first = setUp();
     first.tasks.set(task());
     const { containerId } = await first.reached(TaskState.TASK_STATE_RUNNING);
-    const orphan = await first.engine.createContainer(
+    const { id: orphan } = await first.engine.createContainer(
       "web.9.t9",
       containerSpec({ task: task({ id: "t9" }), nodeId: "n1", node }, NETWORKS),
     );
@@ -383,6 +385,31 @@ describe("tasks", () => {
       second.reports.map(({ state, exitCode }) => [state, exitCode]),
       [[TaskState.TASK_STATE_FAILED, 137]],
     );
+  });
+
+  it("needs no further engine call from the creation of a task until it runs", async () => {
+    const { engine, tasks, reached } = setUp();
+    const create = engine.createContainer.bind(engine);
+    engine.createContainer = async (...request) => {
+      const created = await create(...request);
+      engine.away = true;
+      return created;
+    };
+    tasks.set(task());
+    assert.equal((await reached(TaskState.TASK_STATE_RUNNING)).pid, 100);
+  });
+
+  it("does not run a job again whose creation and start were not answered", async () => {
+    const { engine, tasks, reached } = setUp();
+    const create = engine.createContainer.bind(engine);
+    engine.createContainer = async (name, ...rest) => {
+      if (engine.records.size > 0) throw new CreelError("name_in_use", { name, id: "c-1" });
+      engine.exit((await create(name, ...rest)).id, 0);
+      throw new CreelError("engine_unavailable", { socket: "simulated" });
+    };
+    tasks.set(task({ jobIteration: 1 }));
+    await reached(TaskState.TASK_STATE_COMPLETE);
+    assert.equal(engine.calls.filter((call) => call.startsWith("start")).length, 1);
   });
 
   it("keeps running when the wait for its container fails", async () => {

@@ -56,9 +56,9 @@ async function startNode(number: number): Promise<void> {
       return { ...node, description: { ...node.description, port } };
     },
     async createContainer(name, spec) {
-      const id = await simulated.createContainer(name, spec);
+      const { id } = await simulated.createContainer(name, spec);
       tasks.set(id, spec.labels[TASK_LABEL]!);
-      return id;
+      return { id };
     },
     async removeContainer(id) {
       tasks.delete(id);

@@ -1,7 +1,7 @@
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import type { Engine } from "@creel/worker";
+import type { Engine, StartedContainer } from "@creel/worker";
 
 const blank = Container.fromPartial({ state: {} });
 
@@ -30,10 +30,12 @@ export function simulatedEngine(number: number): Engine {
     async createContainer() {
       const id = prefix + ++lastId;
       pids.set(id, 0);
-      return id;
+      return { id };
     },
     async startContainer(id) {
       pids.set(id, 1000);
+      const exit: StartedContainer["exit"] = new Promise((resolve) => ended.set(id, resolve));
+      return { container: undefined, listeners: undefined, waitedMs: 0, exit };
     },
     async stopContainer(id) {
       ended.get(id)?.({ exitCode: 143, error: "" });

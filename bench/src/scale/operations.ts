@@ -18,12 +18,16 @@ const seconds = async (work: () => Promise<unknown>): Promise<number> => (await 
 
 /** Operations on a service of whoami, by the same requests on both sides. Each returns its duration in seconds. */
 export class Operations {
+  /** Of each node. The first is the manager. */
+  readonly #nodes: Rest[];
   readonly #rest: Rest;
   readonly #image: string;
   readonly #prober: Prober;
+  #others = 0;
 
-  constructor(rest: Rest, image: string, prober: Prober) {
-    this.#rest = rest;
+  constructor(nodes: [Rest, ...Rest[]], image: string, prober: Prober) {
+    this.#nodes = nodes;
+    this.#rest = nodes[0];
     this.#image = image;
     this.#prober = prober;
   }
@@ -68,9 +72,42 @@ export class Operations {
     });
   }
 
-  #spec(replicas: number, version: number): object {
+  /** Runs a measurement of its own beside a service of one task, whose container it gets. */
+  async withOneTask(measure: (container: string) => Promise<number>): Promise<number> {
+    const id = await this.#create(1);
+    const [task] = await this.#answering(id, 1);
+    await delay(SETTLE_MS);
+    const took = await measure(task!.Status.ContainerStatus!.ContainerID);
+    await this.#remove(id);
+    return took;
+  }
+
+  /** Adds services of one replica until there are `count`. They stay. */
+  async keepOthers(count: number): Promise<void> {
+    const ids: string[] = [];
+    while (this.#others < count) ids.push(await this.#create(1, `other-${this.#others++}`));
+    for (const id of ids) await this.#answering(id, 1);
+    await delay(2 * SETTLE_MS);
+  }
+
+  /** Creates services of one replica one after another. `used` is how much `counter` has grown meanwhile. */
+  async addServices(count: number, counter: () => number): Promise<{ seconds: number; used: number }> {
+    const [ids, before] = [[] as string[], counter()];
+    const took = await seconds(async () => {
+      while (ids.length < count) {
+        const id = await this.#create(1, `added-${ids.length}`);
+        ids.push(id);
+        await this.#answering(id, 1);
+      }
+    });
+    const used = counter() - before;
+    await Promise.all(ids.map((id) => this.#remove(id)));
+    return { seconds: took, used };
+  }
+
+  #spec(replicas: number, version: number, name = "web"): object {
     return {
-      Name: "web",
+      Name: name,
       TaskTemplate: {
         ContainerSpec: { Image: this.#image, Env: [`VERSION=${version}`], StopGracePeriod: 10e9 },
         Networks: [{ Target: NETWORK }],
@@ -87,8 +124,8 @@ export class Operations {
     };
   }
 
-  async #create(replicas: number): Promise<string> {
-    return (await this.#rest.post<{ ID: string }>("/services/create", this.#spec(replicas, 1))).ID;
+  async #create(replicas: number, name?: string): Promise<string> {
+    return (await this.#rest.post<{ ID: string }>("/services/create", this.#spec(replicas, 1, name))).ID;
   }
 
   async #timeOnService(
@@ -125,10 +162,10 @@ export class Operations {
   async #containersLeft(id: string, count: number, which: "running" | "all"): Promise<void> {
     const filters = encodeURIComponent(JSON.stringify({ label: [`com.docker.swarm.service.id=${id}`] }));
     const path = `/containers/json?all=${Number(which === "all")}&filters=${filters}`;
-    await poll(
-      `${count} containers left`,
-      async () => (await this.#rest.get<unknown[]>(path)).length <= count || undefined,
-    );
+    await poll(`${count} containers left`, async () => {
+      const lists = await Promise.all(this.#nodes.map((rest) => rest.get<unknown[]>(path)));
+      return lists.flat().length <= count || undefined;
+    });
   }
 
   async #remove(id: string): Promise<void> {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { TaskState, type UpdateConfig, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { updateSettings } from "../../src/orchestration/loops/update-settings.ts";
-import { isFinished } from "../../src/state/store/mod.ts";
+import { isFinished, isLive } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 
@@ -58,6 +58,52 @@ describe("updater", () => {
     assert.equal(stopping, 1);
     assert.equal(sim.view.service("web")!.updateStatus?.state, "completed");
     assert.deepEqual(sim.refusals, []);
+  });
+
+  it("prepares the next batch while one drains, and stops no more tasks than the parallelism allows", () => {
+    const sim = new Sim();
+    sim.nodes("n1");
+    sim.apply(putNetwork(aNetwork("net", "net")));
+    const networked = (image: string) =>
+      aServiceSpec("web", 8, {
+        task: aTaskSpec({ container: { image }, networks: [{ target: "net" }] }),
+        update: config({ parallelism: 2 }),
+      });
+    sim.service("web", networked("v1"));
+    sim.run(10_000);
+    const old = sim.live("web").toSorted((a, b) => a.slot - b.slot);
+    const states = () =>
+      old.map(({ slot }) =>
+        sim.view
+          .recordsOfService("web")
+          .filter((t) => isLive(t) && t.slot === slot)
+          .map((t) => `${t.spec.container!.image} ${t.state === S.TASK_STATE_RUNNING ? "runs" : "waits"}`)
+          .join(", "),
+      );
+    const twice = (...batches: string[]) => batches.flatMap((each) => [each, each]).sort();
+    let least = 8;
+    sim.onApply = () => {
+      least = Math.min(least, sim.live("web").filter((t) => t.state === S.TASK_STATE_RUNNING).length);
+    };
+    for (const { id } of old) sim.lingering.add(id);
+    const finishDraining = () => {
+      for (const { id } of old) if (!sim.live("web").some((t) => t.id === id)) sim.lingering.delete(id);
+      sim.run(10_000);
+    };
+
+    sim.service("web", networked("v2"));
+    sim.run(10_000);
+    assert.deepEqual(
+      states().sort(),
+      twice("v2 waits", "v1 runs", "v1 runs", "v1 runs"),
+      "v2 has not served yet",
+    );
+    finishDraining();
+    assert.deepEqual(states().sort(), twice("v2 runs", "v2 waits", "v1 runs, v2 waits", "v1 runs"));
+    sim.lingering.clear();
+    sim.run(60_000);
+    assert.deepEqual(states(), Array(8).fill("v2 runs"));
+    assert.equal(least, 6);
   });
 
   it("starts the new task first with start-first", () => {

@@ -15,3 +15,13 @@ pub(crate) async fn blocking<T: Send + 'static>(
         ))),
     }
 }
+
+/// Runs a blocking call on a new thread, so that it does not queue behind the calls of many starts.
+pub(crate) async fn blocking_at_once(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<()> {
+    let (done, result) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new()
+        .spawn(move || drop(done.send(work())))
+        .map_err(|error| EngineError::io("start a thread", error))?;
+    let ended = |_| EngineError::internal("an operation ended unexpectedly");
+    result.await.map_err(ended)?
+}

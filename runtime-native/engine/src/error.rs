@@ -157,6 +157,15 @@ fn shortened(mut text: String) -> String {
     text
 }
 
+impl From<EngineError> for crate::proto::StepError {
+    fn from(error: EngineError) -> Self {
+        Self {
+            code: error.code.name().into(),
+            message: shortened(error.text),
+        }
+    }
+}
+
 impl From<EngineError> for Status {
     fn from(error: EngineError) -> Self {
         let mut status = Status::new(error.code.grpc(), shortened(error.text));

@@ -1,6 +1,7 @@
 //! The API of this crate: one node's networks, sandboxes and endpoints.
 
 use crate::controller::Controller;
+use crate::controller::endpoint::Connected;
 use crate::dns::Dns;
 use crate::firewall::watch;
 use crate::ingress::announcer;
@@ -13,6 +14,7 @@ use crate::kernel::host_routes::IpRoute;
 use crate::kernel::link::Links;
 use crate::kernel::netns::{self, Netns};
 use crate::networks::spec::Spec;
+use crate::priority_lock::{PriorityLock, lock};
 use crate::sandboxes::netns_pool::NetnsPool;
 use crate::sandboxes::sandbox::PreparedNetns;
 use crate::types::error::{Context, Result};
@@ -23,7 +25,7 @@ use crate::types::peer_keys::PublicKey;
 use crate::types::update::Update;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// One node's network layer. Its calls block for a few milliseconds at most, unless stated otherwise, so asynchronous
 /// callers use a blocking thread. It may be used from several threads at once.
@@ -37,7 +39,7 @@ pub struct Host {
     crowded: Arc<Mutex<Vec<ConntrackTable>>>,
     /// A copy of the controller's, so that reading it waits for nothing.
     blocked: Arc<Mutex<Vec<String>>>,
-    controller: Arc<Mutex<Controller>>,
+    controller: Arc<PriorityLock<Controller>>,
     /// A separate socket for slow deletions.
     undoing: Mutex<Links>,
     netns_pool: NetnsPool,
@@ -67,29 +69,29 @@ impl Host {
             *lock(&reported) = Vec::from_iter(tables)
         })?;
         let own = controller.table.nft().port_id()?;
-        let controller = Arc::new(Mutex::new(controller));
+        let controller = Arc::new(PriorityLock::new(controller));
         let watched = controller.clone();
         let firewall = watch::start(&netns, own, move || {
-            if let Err(error) = lock(&watched).firewall_changed() {
+            if let Err(error) = watched.lock().firewall_changed() {
                 tracing::warn!(%error, "another program has changed the host's firewall, and Creel's rules could not be restored");
             }
         })?;
         let (probing, updating) = (controller.clone(), controller.clone());
         let probe = node_probe::start(
             &netns,
-            move || lock(&probing).node_addresses(),
-            move |silent| lock(&updating).set_silent_nodes(silent),
+            move || probing.lock().node_addresses(),
+            move |silent| updating.lock().set_silent_nodes(silent),
         )?;
         let (announcing, learning) = (controller.clone(), controller.clone());
         let announcer = announcer::start(
             &netns,
-            move || lock(&announcing).announcements(),
-            move |sealed| lock(&learning).learn(sealed),
+            move || announcing.lock().announcements(),
+            move |sealed| learning.lock().learn(sealed),
         )?;
         let blocked = Arc::new(Mutex::new(Vec::new()));
         let (limiting, shown) = (controller.clone(), blocked.clone());
         let limit = conntrack_limit::start(&netns, move |opened, most| {
-            let mut controller = lock(&limiting);
+            let mut controller = limiting.lock();
             controller.limit_connections(opened, most)?;
             *lock(&shown) = controller.blocked.iter().cloned().collect();
             Ok(())
@@ -111,7 +113,7 @@ impl Host {
     }
 
     fn controller(&self) -> MutexGuard<'_, Controller> {
-        lock(&self.controller)
+        self.controller.lock()
     }
 
     /// Creates a sandbox: a namespace with loopback up, mounted at the returned path. Uses the namespace `given`, or a
@@ -121,7 +123,7 @@ impl Host {
             None => self.netns_pool.take()?,
             given => PreparedNetns::make(given)?,
         };
-        self.controller().create_sandbox(id, dns, prepared)
+        self.controller.lock_last().create_sandbox(id, dns, prepared)
     }
 
     /// The mount point of a sandbox's namespace, whether the sandbox exists or not. Does not block.
@@ -149,7 +151,7 @@ impl Host {
         self.controller().endpoints(sandbox)
     }
 
-    /// Stops resolving the names of a sandbox that waits for its deletion.
+    /// Stops resolving the names of a sandbox that waits for its deletion. Other sandboxes may then take its overlay addresses.
     pub fn withdraw_names(&self, id: &str) {
         self.controller().withdraw_names(id);
     }
@@ -157,23 +159,23 @@ impl Host {
     /// Deletes sandboxes with their endpoints. This takes about 20 ms, however many they are, and does not block
     /// other calls for long. Missing sandboxes are no error.
     pub fn delete_sandboxes(&self, ids: &[String]) -> Result<()> {
-        let (links, namespaces) = self.controller().early_deletions(ids);
+        let early = self.controller().early_deletions(ids);
         let mut undoing = lock(&self.undoing);
-        namespaces.iter().try_for_each(|path| netns::remove(path))?;
-        let removed = if self.controller().has_overlay_links(ids) {
-            // The kernel waits for its readers once in each namespace, so the host's links and the overlays' go at the same time.
-            let host_links = &mut *undoing;
-            std::thread::scope(|scope| {
-                let deleting = std::thread::Builder::new()
-                    .spawn_scoped(scope, || host_links.delete_all(&links))
-                    .context(|| "start a thread".into())?;
-                let join = || deleting.join().expect("deleting links does not panic");
-                self.controller().delete_sandboxes(ids, join)
-            })?
-        } else {
-            undoing.delete_all(&links)?;
-            self.controller().delete_sandboxes(ids, || Ok(()))?
-        };
+        early.namespaces.iter().try_for_each(|path| netns::remove(path))?;
+        // The kernel waits for its readers once in each namespace, so the host's links and the overlays' go at the same time.
+        std::thread::scope(|scope| {
+            let on_overlays = || {
+                let mut overlays = early.on_overlays.values();
+                overlays.try_for_each(|(netns, links)| Links::open(netns)?.delete_all(links))
+            };
+            let deleting = (!early.on_overlays.is_empty())
+                .then(|| std::thread::Builder::new().spawn_scoped(scope, on_overlays))
+                .transpose()
+                .context(|| "start a thread".into())?;
+            undoing.delete_all(&early.on_host)?;
+            deleting.map_or(Ok(()), |it| it.join().expect("deleting links does not panic"))
+        })?;
+        let removed = self.controller().delete_sandboxes(ids)?;
         drop((undoing, removed));
         Ok(())
     }
@@ -229,7 +231,26 @@ impl Host {
 
     /// Connects a sandbox to a network (about 2 ms). Returns the endpoint with its allocated ports.
     pub fn connect(&self, endpoint: Endpoint) -> Result<Endpoint> {
-        self.controller().connect(endpoint)
+        let connected = self.connect_at_once(vec![endpoint]);
+        Ok(connected.map_err(|(_, error)| error)?.remove(0))
+    }
+
+    /// Creates several endpoints of one sandbox, all or none.
+    pub fn connect_at_once(&self, endpoints: Vec<Endpoint>) -> Connected {
+        let mut controller = self.controller();
+        let mut batch = [controller.connect(endpoints)];
+        controller.finish_connecting(&mut batch);
+        let [connected] = batch;
+        connected
+    }
+
+    /// The same for several sandboxes, which have no processes yet. Each succeeds or fails on its own. All other calls, such as
+    /// [`apply`](Self::apply), go first between two sandboxes.
+    pub fn connect_all(&self, sandboxes: Vec<Vec<Endpoint>>) -> Vec<Connected> {
+        let connect = |endpoints| self.controller.lock_last().connect(endpoints);
+        let mut batch: Vec<_> = sandboxes.into_iter().map(connect).collect();
+        self.controller.lock_last().finish_connecting(&mut batch);
+        batch
     }
 
     /// Disconnects a sandbox from a network; one that is not connected is no error.
@@ -320,8 +341,4 @@ impl Host {
     pub fn purge(&self) -> Result<()> {
         self.controller().purge()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

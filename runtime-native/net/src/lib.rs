@@ -10,11 +10,13 @@ mod inspect;
 mod kernel;
 mod networks;
 mod ports;
+mod priority_lock;
 mod sandboxes;
 mod tables;
 mod tunnel;
 mod types;
 
+pub use controller::endpoint::Connected;
 pub use controller::gateway::gateway_order;
 pub use dns::ResolvFile;
 pub use host::Host;

@@ -65,6 +65,11 @@ export function fromGrpc(error: unknown, target: string): CreelError {
   return new CreelError("internal", { message: `${target}: ${text}` }, { cause: error });
 }
 
+/** An error whose code and text were sent as fields of a reply. */
+export function fromCode(code: string, text: string): CreelError {
+  return CreelError.withText(code in ERRORS ? (code as ErrorCode) : "internal", text);
+}
+
 /** The message with the hint on what to do, if there is one. */
 export function messageWithHint(error: unknown): string {
   const hint = error instanceof CreelError ? error.hint : "";

@@ -78,9 +78,15 @@ export class MigratedLayers {
   attach(engine: Engine): Engine {
     return {
       ...engine,
-      createContainer: (name, spec, reuse) =>
-        engine.createContainer(name, this.#withHostname(spec, reuse), reuse),
-      startContainer: (id) => this.#start(id, () => engine.startContainer(id)),
+      // files are transferred between a container's creation and its start
+      createContainer: (name, spec, reuse, start) =>
+        engine.createContainer(
+          name,
+          this.#withHostname(spec, reuse),
+          reuse,
+          this.#handovers.has(replicaOf(spec)) ? undefined : start,
+        ),
+      startContainer: (id, start) => this.#start(id, () => engine.startContainer(id, start)),
       removeContainer: async (id) => {
         await this.#beforeRemoval(id);
         await engine.removeContainer(id);
@@ -164,11 +170,11 @@ export class MigratedLayers {
     return inherits && spec.hostname === "" ? { ...spec, hostname: handover.hostname } : spec;
   }
 
-  async #start(id: string, start: () => Promise<void>): Promise<void> {
+  async #start<T>(id: string, start: () => Promise<T>): Promise<T> {
     if (!this.#handovers.values().some(({ isWaiting }) => isWaiting)) return await start();
     const { spec } = await this.#env.engine.containers.inspect({ id });
     const replica = replicaOf(spec);
-    await this.#withLock(replica, async () => {
+    return await this.#withLock(replica, async () => {
       const handover = this.#handovers.get(replica);
       if (!handover?.isWaiting || handover.held) return await start();
       const files = this.#path(replica, "files");
@@ -178,14 +184,13 @@ export class MigratedLayers {
       const held = handover.stagedAt && pathExists(files) ? id : undefined;
       // recorded before the start, so that a retry never overwrites the container's own writes
       await this.#record(replica, { ...handover, heir: id, held, isWaiting: false });
-      try {
-        await start();
-      } catch (error) {
+      const started = await start().catch(async (error: unknown) => {
         // either another container will follow, or this one is running and only the response was lost
         await this.#record(replica, { ...handover, heir: id });
         throw error;
-      }
+      });
       await removeTree(files);
+      return started;
     });
   }
 

@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep, unless } from "@creel/shared";
+import { type Clock, isCreelError, type Logger, messageOf, sleep, unless } from "@creel/shared";
 import { countedNames, type NamedDevice, namesByKind } from "@creel/shared/devices";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import {
@@ -20,6 +20,7 @@ import { exec } from "./exec.ts";
 import { latestListeners } from "./host-listeners.ts";
 import { readOomRecords, wasAtLimit } from "./kernel-log.ts";
 import { RecentOomKills } from "./oom-kills.ts";
+import { taskContainers } from "./task-containers.ts";
 import { isDataUnchanged } from "./unchanged-data.ts";
 import { volumeFacts } from "./volume-facts.ts";
 
@@ -52,7 +53,6 @@ export interface NodeFacts {
 const RETRY_MS = 500;
 /** The managers receive at most this many listeners and routes of a node. */
 const MAX_LISTED = 2_000;
-const REMOVE_TIMEOUT_MS = 120_000;
 
 /** Implements the worker's {@link Engine} port with a client of creel-engine, and `ensureImage` for images. */
 export function workerEngine(
@@ -135,25 +135,8 @@ export function workerEngine(
     containersWithLabel: async (label) =>
       (await containers.list({ all: true, labels: { [label]: "" } })).containers,
     allContainers: async () => (await containers.list({ all: true, labels: {} })).containers,
-    createContainer: async (name, spec, reuse) => (await containers.create({ name, spec, reuse })).id,
-    startContainer: async (id) => void (await containers.start({ id })),
-    async stopContainer(id, graceSeconds) {
-      const request = { id, timeoutSeconds: graceSeconds, defaultTimeout: false, signal: "" };
-      await containers.stop(request, { timeoutMs: graceSeconds * 1000 + REMOVE_TIMEOUT_MS });
-    },
-    async removeContainer(id) {
-      await containers.remove({ id, force: true, volumes: true }, { timeoutMs: REMOVE_TIMEOUT_MS });
-    },
-    inspectContainer: (id) => containers.inspect({ id }),
-    async waitContainer(id) {
-      for await (const { kind } of containers.wait({ id, condition: "not-running" })) {
-        if (kind?.$case === "result") return kind.value;
-      }
-      throw new CreelError("engine_unavailable", { socket: client.socket });
-    },
-    listeners: (id) => containers.listeners({ id }),
+    ...taskContainers(client, clock),
     watchListeners: (onChange, signal) => void watchListeners(client, onChange, signal, clock, logger),
-    clientActivity: (id) => containers.listening({ id }),
     exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),
     findVolume,

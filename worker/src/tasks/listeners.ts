@@ -45,13 +45,14 @@ export class ListenerWatch {
     return this.#isObserved && (this.#phase !== "starting" || isSlow) ? this.#current : undefined;
   }
 
-  /** Reads the open ports of a task that is starting. */
-  async read(container: Container): Promise<number[]> {
+  /** Reads the open ports of a task that is starting, unless the engine has just `found` them. */
+  async read(container: Container, found?: ContainerListeners): Promise<number[]> {
     const { clock, signal } = this.#env;
     if (this.#isObserved && this.#phase === "starting")
       this.#slowStart ??= clock.after(QUIET_MS, () => signal.aborted || this.#reportStart());
     this.#container ??= container;
-    await this.#read();
+    if (found) this.#record(found, container);
+    else await this.#read();
     return this.#current?.open ?? [];
   }
 

@@ -2,6 +2,7 @@ import { CreelError, elapsed, invalid, isCreelError, messageOf, sleep } from "@c
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
+import type { CreatedContainer, StartOptions } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { expandTask } from "./expansion.ts";
 import { withHostPaths } from "./host-paths.ts";
@@ -24,12 +25,18 @@ export interface PreparationContext {
   isUnwanted(): boolean;
   /** Resolves at the next change of the task or its container. */
   nextChange(): Promise<void>;
+  /** Undefined if something has to happen between the creation of the container and its start. */
+  startWithCreation(): StartOptions | undefined;
 }
 
 /** Collects what a task's container needs, and creates it. Each wait ends early if the task is stopped. */
 export class Preparation {
   readonly #env: RunnerEnvironment;
   readonly #run: PreparationContext;
+  /** Whether the engine was asked to start the container with its creation. */
+  hasAskedToStart = false;
+  /** Waits for that start, unless the engine's answer was lost. */
+  started: CreatedContainer["started"];
 
   constructor(env: RunnerEnvironment, run: PreparationContext) {
     this.#env = env;
@@ -83,7 +90,11 @@ export class Preparation {
     await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
     return await calls.retry(async () => {
       try {
-        return await engine.createContainer(taskName(this.#run.task()), spec, reuse);
+        const start = this.#run.startWithCreation();
+        this.hasAskedToStart ||= start !== undefined;
+        const { id, started } = await engine.createContainer(taskName(this.#run.task()), spec, reuse, start);
+        this.started = started;
+        return id;
       } catch (error) {
         if (!isCreelError(error, "name_in_use")) throw error;
         // an earlier attempt may have created the container, and its response was lost

@@ -1,6 +1,7 @@
 import { elapsed } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Started } from "@creel/shared/gen/engine/v1/engine.ts";
 import { policyOfTask } from "@creel/shared/policy";
 import type { ProbeFailure } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
@@ -38,16 +39,17 @@ export class Readiness {
     this.#runner = runner;
   }
 
-  async isReady(task: Task, container: Container): Promise<boolean> {
+  /** `seen`: what the engine has just found at the start. */
+  async isReady(task: Task, container: Container, seen?: Started): Promise<boolean> {
     this.#probeState ??= this.#startProbe(task);
     // read the probe state first, so that the listeners reported with a success are not older than it
     const isProbing = this.#probeState === "pending";
-    const open = await this.#runner.listeners.read(container);
+    const open = await this.#runner.listeners.read(container, seen?.listeners);
     if (isProbing) return false;
     return (
       this.#probeState === "responded" ||
       container.state?.health === "healthy" ||
-      this.#hasStarted(task, container, open)
+      this.#hasStarted(task, container, open, seen?.waitedMs ?? 0)
     );
   }
 
@@ -75,12 +77,11 @@ export class Readiness {
     return "pending";
   }
 
-  #hasStarted(task: Task, container: Container, open: number[]): boolean {
+  #hasStarted(task: Task, container: Container, open: number[], waitedMs: number): boolean {
     const { clock } = this.#env;
+    if (!awaitsListener(task)) return true;
     const ports = task.ports.filter(({ protocol }) => protocol === "tcp").map(({ targetPort }) => targetPort);
-    const mayListen = task.ports.length === 0 && task.attachments.length > 0 && task.jobIteration === 0;
-    if (ports.length === 0 && !mayListen) return true;
-    this.#startedAt ??= elapsed(clock);
+    this.#startedAt ??= elapsed(clock) - waitedMs;
     const waited = elapsed(clock) - this.#startedAt;
     const isDeclared = ports.length > 0 || runsExposedServer(task, container);
     if (waited >= (isDeclared ? DECLARED_TIMEOUT_MS : UNDECLARED_TIMEOUT_MS)) return true;
@@ -88,6 +89,12 @@ export class Readiness {
     clock.after(Math.min(Math.max(waited / 4, 10), 200), () => this.#runner.onChange());
     return false;
   }
+}
+
+/** Whether the task publishes a TCP port, or may be a server for other tasks. */
+export function awaitsListener({ ports, attachments, jobIteration }: Task): boolean {
+  if (ports.length > 0) return ports.some(({ protocol }) => protocol === "tcp");
+  return attachments.length > 0 && jobIteration === 0;
 }
 
 /** An image's EXPOSE describes its own command, with whatever options, and not a queue worker that shares the image. */

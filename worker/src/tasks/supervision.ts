@@ -1,9 +1,11 @@
 import { sleep, type Timer } from "@creel/shared";
 import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Started } from "@creel/shared/gen/engine/v1/engine.ts";
 import { graceSeconds } from "@creel/shared/grace-period";
 import { oomReason } from "@creel/shared/oom-reason";
 import { joinedServices } from "@creel/shared/stack";
+import type { StartedContainer } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { type HookFailure, POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
@@ -40,6 +42,10 @@ const unhealthyFailure = (log: ContainerState["healthLog"]): TaskFailure => ({
   code: TaskError.TASK_ERROR_UNHEALTHY,
   text: unhealthyText(log.at(-1)),
 });
+
+/** Whether the engine's answer to a start spares an inspection. The event of a change in health or of an unpause may have overtaken it. */
+const isCurrent = ({ container, listeners }: Started): boolean =>
+  listeners !== undefined && container?.state.status === "running" && container.state.health === "";
 
 /** The part of the task runner that {@link Supervision} uses. */
 export interface Runner {
@@ -83,13 +89,14 @@ export class Supervision {
     this.#runner = runner;
   }
 
-  /** Observes the running container until it exits. */
-  async watch(): Promise<TaskOutcome> {
+  /** Observes the running container until it exits. `started` is the engine's answer to its start, if this worker has it. */
+  async watch(started?: StartedContainer): Promise<TaskOutcome> {
     const { engine, calls } = this.#env;
     const id = this.#containerId;
     let exit: Exit | undefined;
+    const knownExits = started ? [started.exit] : [];
     void calls
-      .retryForever("wait for", id, () => engine.waitContainer(id))
+      .retryForever("wait for", id, () => knownExits.pop() ?? engine.waitContainer(id))
       .then((result) => {
         const code = result?.error ? TaskError.TASK_ERROR_INTERNAL : TaskError.TASK_ERROR_EXITED;
         exit = result
@@ -103,7 +110,8 @@ export class Supervision {
     while (exit === undefined) {
       const change = this.#runner.nextChange();
       if (this.#runner.isUnwanted()) this.#stopping ??= this.#stop();
-      else await this.#checkContainer();
+      else await this.#checkContainer(started && isCurrent(started) ? started : undefined);
+      started = undefined;
       await change;
     }
     this.#healthReportTimer?.cancel();
@@ -125,8 +133,8 @@ export class Supervision {
   }
 
   /** Reports the task as RUNNING once its container is ready, and then its health. Stops an unhealthy task unless it is spared. */
-  async #checkContainer(): Promise<void> {
-    const container = await this.#inspect();
+  async #checkContainer(seen: Started | undefined): Promise<void> {
+    const container = seen?.container ?? (await this.#inspect());
     if (container?.state?.status !== "running") return;
     const { state } = container;
     this.#runner.onPid(state.pid);
@@ -140,7 +148,7 @@ export class Supervision {
       else this.#stopping ??= this.#stopUnhealthy(state);
     } else if (this.#hooksHaveRun()) {
       if (state.health === "starting") this.#reportFailingCheck(state);
-      else if (await this.#runner.readiness.isReady(this.#runner.task(), container)) {
+      else if (await this.#runner.readiness.isReady(this.#runner.task(), container, seen)) {
         this.#runner.listeners.follow(container);
         this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
       }

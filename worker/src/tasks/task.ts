@@ -12,6 +12,7 @@ import { graceSeconds } from "@creel/shared/grace-period";
 import { dataMounts } from "@creel/shared/mount-kinds";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
+import type { StartedContainer } from "../dependencies.ts";
 import type { RunnerEnvironment } from "./environment.ts";
 import { ListenerWatch } from "./listeners.ts";
 import { watchMember } from "./member-check.ts";
@@ -29,6 +30,7 @@ import { checkMountDisks, markMountedData } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
+import { NO_LEASE, startOnce, startOptions, startsWithCreation } from "./start.ts";
 import { Supervision } from "./supervision.ts";
 import { hasEnded, type TaskIntent, volumeWaitReason } from "./volumes.ts";
 
@@ -38,7 +40,6 @@ const DISK_POLL_MS = 1_000;
 /** How long the scan of a failed task's data may delay the failure report. */
 const DATA_SCAN_MS = 3_000;
 
-const NO_LEASE = "its node has no failover lease from the leader";
 const LEASE_POLL_MS = 250;
 /** Polls before the wait for a lease is reported, since a first grant always takes a moment. */
 const QUIET_LEASE_POLLS = 40;
@@ -67,6 +68,8 @@ export class TaskRunner {
   #pid = 0;
   /** Unknown if an earlier worker has started the container. */
   #startedAt: number | undefined;
+  /** The engine's answer to the start, until the supervision takes it. */
+  #started: StartedContainer | undefined;
   #dataUnchanged = false;
   #removed = false;
   #changed: () => void = () => {};
@@ -86,6 +89,10 @@ export class TaskRunner {
       task: () => this.#task,
       isUnwanted: () => this.#isUnwanted,
       nextChange: () => this.#nextChange(),
+      startWithCreation: () =>
+        !this.#isUnwanted && !this.#awaitsManagers && startsWithCreation(this.#task)
+          ? startOptions(this.#task)
+          : undefined,
     });
     this.listeners = new ListenerWatch(env, task, () => this.#reportListeners());
     this.#readiness = new Readiness(env, {
@@ -256,7 +263,9 @@ export class TaskRunner {
       stopContainer: this.#stopContainer.bind(this),
     });
     this.#startMemberCheck();
-    return await supervision.watch();
+    const watched = supervision.watch(this.#started);
+    this.#started = undefined;
+    return await watched;
   }
 
   /** Starts the member check once the task is running, and reports each change of its result. */
@@ -319,15 +328,16 @@ export class TaskRunner {
   /** Starts the container, unless the task ends. */
   async #start(): Promise<TaskOutcome | undefined> {
     const { engine, calls } = this.#env;
-    if (this.#isUnwanted) return stoppedBeforeStep("started");
+    // a start that is under way cannot be called off
+    const isCalledOff = () => this.#isUnwanted && !this.#preparation.started;
+    if (isCalledOff()) return stoppedBeforeStep("started");
     const { sent, runOptions } = this.#task.spec?.container ?? {};
     const needsAdmission = this.#env.admit && this.#task.spec.container.mounts.length > 0;
-    let attempts = 0;
     try {
       if (this.#hasPlaces && !(await this.#waitForDisks())) return stoppedBeforeStep("started");
       if (sent) await this.#preparation.fillVolumes(this.#containerId, { dryRun: false });
       if (needsAdmission) await this.#waitForLease();
-      if (this.#isUnwanted) return stoppedBeforeStep("started");
+      if (isCalledOff()) return stoppedBeforeStep("started");
       this.#startedAt = this.#env.clock.now();
       this.#report(TaskState.TASK_STATE_STARTING, "starting");
       if (runOptions?.startedByClient) {
@@ -338,17 +348,9 @@ export class TaskRunner {
         );
         return isStarted ? undefined : stoppedBeforeStep("started");
       }
-      await calls.retry(async () => {
-        // An attempt whose response was lost may already have run the process to completion.
-        if (attempts++ > 0 && hasEnded(await engine.inspectContainer(this.#containerId))) return;
-        // An engine that has restarted has forgotten the lease.
-        if (needsAdmission && attempts > 1 && !(await this.#env.admit?.(this.#containerId)))
-          throw invalid(NO_LEASE);
-        await engine.startContainer(this.#containerId);
-      });
+      this.#started = await startOnce(this.#env, this.#task, this.#containerId, this.#preparation);
     } catch (error) {
-      if (!isCreelError(error, "not_modified"))
-        return failed("starting", { code: TaskError.TASK_ERROR_NOT_STARTED, text: messageOf(error) });
+      return failed("starting", { code: TaskError.TASK_ERROR_NOT_STARTED, text: messageOf(error) });
     }
     return undefined;
   }

@@ -1,5 +1,6 @@
 //! Containers: their records, their life cycle, and all operations on them.
 
+mod batch;
 mod errors;
 mod handle;
 mod index;

@@ -25,6 +25,13 @@ impl containers_server::Containers for Service<Containers> {
         empty()
     }
 
+    type BatchStream = Answers<proto::BatchReply>;
+
+    async fn batch(&self, request: Request<proto::BatchRequest>) -> Reply<Self::BatchStream> {
+        let replies = self.0.batch(request.into_inner());
+        Ok(Response::new(ReceiverStream::new(replies)))
+    }
+
     async fn stop(&self, request: Request<proto::StopRequest>) -> Reply<proto::Empty> {
         let containers = self.0.clone();
         run(async move { containers.stop(&request.into_inner()).await }).await?;

@@ -6,7 +6,7 @@ use creel_net::{
 };
 
 use super::{Networks, net_error, parse_address};
-use crate::blocking::blocking;
+use crate::blocking::{blocking, blocking_at_once};
 use crate::error::{EngineError, Result};
 use crate::proto;
 
@@ -31,7 +31,7 @@ impl Networks {
                 .collect::<Result<_>>()?,
         };
         let host = self.host.clone();
-        blocking(move || host.apply(&entry.record.id, update).map_err(net_error)).await
+        blocking_at_once(move || host.apply(&entry.record.id, update).map_err(net_error)).await
     }
 
     /// Tries the paths to the other nodes.

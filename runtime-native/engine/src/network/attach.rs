@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use creel_net::gateway_order;
 
-use super::connect::{AttachRequest, Attachment, PlannedEndpoint, names};
+use super::connect::{AttachRequest, Attachment, PlannedEndpoint, Turn, names};
 use super::endpoint::{addresses_of, bound_ports, links};
 use super::interface::Interface;
 use super::{Entry, GATEWAY_BRIDGE, Networks, net_error, parse_address};
@@ -68,16 +68,16 @@ impl Networks {
         attachment: &mut Attachment,
         plans: Vec<PlannedEndpoint>,
     ) -> Result<()> {
-        for plan in &plans {
-            self.attach_endpoint(request, attachment, plan).await?;
-        }
+        self.attach_endpoints(request, attachment, &plans, Turn::InBatch)
+            .await?;
         // Whether the network of a plugin has a gateway is known only now.
         if plans.iter().any(|plan| plan.entry.driver.is_plugin())
             && attachment.gateway_endpoint.is_none()
             && let Some(mut plan) = self.plan_gateway_bridge(&request.networks).await?
         {
             plan.published = attachment.ports.is_empty();
-            self.attach_endpoint(request, attachment, &plan).await?;
+            self.attach_endpoints(request, attachment, &[plan], Turn::InBatch)
+                .await?;
         }
         Ok(())
     }
@@ -247,7 +247,8 @@ impl Networks {
             sandbox: sandbox.into(),
             ..Attachment::default()
         };
-        self.attach_endpoint(request, &mut attachment, plan).await?;
+        self.attach_endpoints(request, &mut attachment, std::slice::from_ref(plan), Turn::AtOnce)
+            .await?;
         Ok(attachment)
     }
 

@@ -5,6 +5,7 @@ mod allocation;
 mod apply;
 mod attach;
 mod connect;
+mod connector;
 mod conntrack;
 mod data_path;
 mod defaults;
@@ -38,6 +39,7 @@ use crate::proto::Network;
 use crate::start_limiter::StartLimiter;
 pub use attach::addresses;
 pub use connect::{AttachRequest, Attachment};
+use connector::Connector;
 use data_path::DataPath;
 pub use describe::{NetworkUser, NetworkUsers};
 pub use endpoint::{addresses_of, visible};
@@ -82,6 +84,7 @@ pub struct Networks {
     users: Arc<dyn NetworkUsers>,
     events: Arc<Events>,
     settings: BridgeSettings,
+    connector: Connector,
     reaper: Reaper,
     /// The key by which other nodes know this one on encrypted networks; empty if it cannot encrypt.
     tunnel_key: Vec<u8>,
@@ -157,6 +160,7 @@ impl Networks {
         let networks = Self {
             data_root: data_root.to_owned(),
             dir,
+            connector: Connector::start(host.clone()),
             host,
             plugins,
             users,

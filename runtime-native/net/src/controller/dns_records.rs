@@ -35,11 +35,12 @@ impl Controller {
         self.dns.change_network(id, |names| names.endpoints = own);
     }
 
-    /// Forgets the names of a sandbox's endpoints. Its record stays as it is, since it is deleted soon.
+    /// Marks a sandbox as ended, and forgets the names of its endpoints. Its record stays as it is, since it is deleted soon.
     pub(crate) fn withdraw_names(&mut self, id: &str) {
         let Some(sandbox) = self.sandboxes.get_mut(id) else {
             return;
         };
+        sandbox.has_ended = true;
         let mut networks = Vec::new();
         for endpoint in &mut sandbox.record.endpoints {
             if !std::mem::take(&mut endpoint.dns_names).is_empty() {

@@ -5,16 +5,58 @@ use crate::kernel::host_routes::ETHERNET_MTU;
 use crate::kernel::link::Peer as LinkPeer;
 use crate::kernel::sysctl;
 use crate::networks::spec::Spec;
-use crate::tables::sandbox_table::IngressEndpoint;
 use crate::types::address::{Family, Mac};
 use crate::types::error::{Error, Kind, Result};
 use crate::types::model::{Endpoint, Protocol};
-use crate::types::visitor::VisitorLink;
 use creel_failure::OrWarn;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+/// The endpoints of one sandbox with their allocated ports, or the position of the one that has failed, and why.
+pub type Connected = std::result::Result<Vec<Endpoint>, (usize, Error)>;
+
 impl Controller {
-    pub(crate) fn connect(&mut self, mut endpoint: Endpoint) -> Result<Endpoint> {
+    /// Creates all of one sandbox's `endpoints` or none. [`Self::finish_connecting`] must follow.
+    pub(crate) fn connect(&mut self, mut endpoints: Vec<Endpoint>) -> Connected {
+        for at in 0..endpoints.len() {
+            if let Err(error) = self.reserve(&mut endpoints[at]) {
+                endpoints[..at].iter().for_each(|e| self.unreserve(e));
+                return Err((at, error));
+            }
+        }
+        self.attach(&endpoints).inspect_err(|_| self.undo(&endpoints))?;
+        let made = |e: Endpoint| self.sandboxes[&e.sandbox].endpoint(&e.network_id).cloned();
+        Ok(endpoints.into_iter().filter_map(made).collect())
+    }
+
+    /// Updates what the sandboxes of a network share, once for all that were connected. Those of a network where that fails are
+    /// disconnected again.
+    pub(crate) fn finish_connecting(&mut self, batch: &mut [Connected]) {
+        let endpoints = batch.iter().flatten().flatten();
+        let networks: BTreeSet<_> = endpoints.map(|e| e.network_id.clone()).collect();
+        for network in networks {
+            self.update_endpoint_names(&network);
+            let Err(error) = self.guard_network(&network) else {
+                continue;
+            };
+            for connected in batch.iter_mut() {
+                let Ok(endpoints) = connected else { continue };
+                if let Some(at) = endpoints.iter().position(|e| e.network_id == network) {
+                    self.undo(endpoints);
+                    *connected = Err((at, Error::new(error.kind, error.to_string())));
+                }
+            }
+        }
+    }
+
+    fn undo(&mut self, endpoints: &[Endpoint]) {
+        for endpoint in endpoints.iter().rev() {
+            self.detach(endpoint).or_warn("remove an unfinished endpoint");
+        }
+    }
+
+    /// Completes and checks an endpoint, reserves its ports, and adds it to its sandbox's record.
+    fn reserve(&mut self, endpoint: &mut Endpoint) -> Result<()> {
         if let Some(prefix) = endpoint
             .ifname
             .strip_suffix('%')
@@ -25,21 +67,21 @@ impl Controller {
         endpoint.default_route = false;
         let spec = self.networks.get(&endpoint.network_id).map(|n| &n.record.spec);
         endpoint.no_ipv4 = spec.is_some_and(|spec| !spec.has(Family::V4));
-        self.check(&endpoint)?;
+        self.take_over_address(endpoint)?;
+        self.check(endpoint)?;
         if let Some(link) = endpoint.external.as_ref().filter(|_| endpoint.mac.is_none()) {
             endpoint.mac = self.links.get(&link.name)?.and_then(|found| found.mac);
         }
-        self.ports.reserve(&self.netns, &mut endpoint)?;
-        let done = self.attach(&endpoint);
-        if done.is_err() {
-            self.detach(&endpoint).or_warn("remove an unfinished endpoint");
-        }
-        done?;
-        let made = self
-            .sandboxes
-            .get(&endpoint.sandbox)
-            .and_then(|s| s.endpoint(&endpoint.network_id));
-        Ok(made.cloned().unwrap_or(endpoint))
+        self.ports.reserve(&self.netns, endpoint)?;
+        let sandbox = self.sandboxes.get_mut(&endpoint.sandbox).expect("checked");
+        sandbox.record.endpoints.push(endpoint.clone());
+        Ok(())
+    }
+
+    fn unreserve(&mut self, endpoint: &Endpoint) {
+        self.ports.release(endpoint);
+        let sandbox = self.sandboxes.get_mut(&endpoint.sandbox).expect("checked");
+        (sandbox.record.endpoints).retain(|e| e.network_id != endpoint.network_id);
     }
 
     fn free_interface_name(&self, sandbox: &str, prefix: &str) -> String {
@@ -106,13 +148,6 @@ impl Controller {
             return Err(Error::new(Kind::Invalid, text));
         }
         Ok(())
-    }
-
-    /// Saves the endpoint before it is created, so that it can be cleaned up if the process is killed.
-    fn add_endpoint(&mut self, endpoint: &Endpoint) -> Result<()> {
-        let sandbox = self.sandboxes.get_mut(&endpoint.sandbox).expect("checked");
-        sandbox.record.endpoints.push(endpoint.clone());
-        self.save_sandbox(&endpoint.sandbox)
     }
 
     /// Creates the interface of an endpoint, with its addresses.
@@ -186,33 +221,48 @@ impl Controller {
         Ok(())
     }
 
-    fn attach(&mut self, endpoint: &Endpoint) -> Result<()> {
-        self.add_endpoint(endpoint)?;
+    /// Creates the reserved endpoints of one sandbox. Its routes, rules and DNS server are set up once for all of them.
+    fn attach(&mut self, endpoints: &[Endpoint]) -> std::result::Result<(), (usize, Error)> {
+        let Some(Endpoint { sandbox, .. }) = endpoints.first() else {
+            return Ok(());
+        };
+        // First, so that they can be cleaned up if the process is killed.
+        self.save_sandbox(sandbox).map_err(|error| (0, error))?;
+        for (at, endpoint) in endpoints.iter().enumerate() {
+            self.create_endpoint(endpoint).map_err(|error| (at, error))?;
+        }
+        let is_ingress = |e: &Endpoint| self.networks[&e.network_id].record.spec.is_ingress();
+        let has_ingress = endpoints.iter().any(is_ingress);
+        let mut finish = || {
+            self.choose_gateway(sandbox)?;
+            self.rebuild_sandbox(sandbox)?;
+            self.serve_dns(sandbox)?;
+            match has_ingress {
+                // Also saves the ingress nodes that have return routes.
+                true => self.save_sandbox(sandbox),
+                false => Ok(()),
+            }
+        };
+        finish().map_err(|error| (0, error))
+    }
+
+    fn create_endpoint(&mut self, endpoint: &Endpoint) -> Result<()> {
         match &endpoint.external {
             Some(link) => self.take_link(endpoint, link)?,
             None => self.create_link(endpoint)?,
         }
-        self.guard_network(&endpoint.network_id)?;
         if self.node_addresses.contains(&endpoint.address.into()) {
             self.route_ingress();
         }
         self.conntrack.keep(endpoint.addresses().collect());
         self.table.publish(endpoint, true)?;
-        self.choose_gateway(&endpoint.sandbox)?;
         let udp = endpoint.published.iter().filter(|p| p.protocol == Protocol::Udp);
         self.conntrack.flush_unanswered(
             vec![self.netns.clone()],
             udp.map(|p| p.host_port).collect(),
             Vec::new(),
         );
-        self.rebuild_sandbox(&endpoint.sandbox)?;
-        self.update_endpoint_names(&endpoint.network_id);
-        self.serve_dns(&endpoint.sandbox)?;
-        match self.networks[&endpoint.network_id].record.spec.is_ingress() {
-            // Also saves the ingress nodes that have return routes.
-            true => self.save_sandbox(&endpoint.sandbox),
-            false => Ok(()),
-        }
+        Ok(())
     }
 
     /// Undoes as much of [`Controller::attach`] as was done.
@@ -308,80 +358,5 @@ impl Controller {
             .dns_names = names;
         self.update_endpoint_names(network);
         self.save_sandbox(id)
-    }
-
-    /// Rebuilds a sandbox's packet rules, if one of its networks needs any.
-    pub(crate) fn rebuild_sandbox(&mut self, id: &str) -> Result<()> {
-        let links = self.visitor_links(id);
-        let ingress = self.ingress_endpoints(id, &links);
-        let Some(sandbox) = self.sandboxes.get_mut(id) else {
-            return Ok(());
-        };
-        if sandbox.visitor_links != links {
-            (sandbox.visitor_links, sandbox.table.ingress_guard) = (links, None);
-        }
-        let endpoints = sandbox.record.endpoints.iter();
-        let networks: Vec<_> = endpoints
-            .filter_map(|e| self.networks.get(&e.network_id))
-            .collect();
-        if !networks.iter().any(|n| n.is_overlay()) && sandbox.table.is_stale() {
-            return Ok(());
-        }
-        let families: &[Family] = match networks
-            .iter()
-            .any(|n| n.is_overlay() && n.record.spec.has(Family::V6))
-        {
-            true => &Family::ALL,
-            false => &[Family::V4],
-        };
-        let mut vips = Vec::new();
-        for network in &networks {
-            let spec = &network.record.spec;
-            let own = sandbox.endpoint(spec.id()).expect("it is connected").address;
-            vips.extend(spec.vips_of_families(&network.vips_of(own, &self.silent_nodes)));
-        }
-        sandbox.table.rebuild(families, &vips, &ingress)?;
-        sandbox.redirect_to_listeners(&networks)?;
-        if let Some(network) = networks.iter().find(|n| n.record.spec.is_ingress()) {
-            sandbox.guard_ingress(network)?;
-            sandbox.answer_by_mark(network.record.spec.families())?;
-            sandbox.update_return_routes(network)?;
-        }
-        self.route_visitors(id);
-        Ok(())
-    }
-
-    /// A sandbox's endpoint on the ingress network, for each of its families, and its links for IPv6 visitors.
-    fn ingress_endpoints(&self, id: &str, links: &[VisitorLink]) -> Vec<IngressEndpoint> {
-        let of_family = |spec: &Spec, family| {
-            let Spec::Overlay(overlay) = spec else { return None };
-            let sandbox = self.sandboxes.get(id)?;
-            let endpoint = sandbox.endpoint(spec.id())?;
-            Some(IngressEndpoint {
-                ifname: endpoint.ifname.clone(),
-                address: endpoint.address_of(family)?,
-                subnets: overlay.prefixes(family),
-                default_source: self
-                    .default_route(id, family, None)
-                    .and_then(|(e, _)| e.address_of(family)),
-                zones: sandbox.record.ingress_zones,
-            })
-        };
-        let all = self
-            .ingress()
-            .flat_map(|n| Family::ALL.map(|family| of_family(&n.record.spec, family)));
-        let routed = self
-            .default_route(id, Family::V6, None)
-            .and_then(|(e, _)| e.address_of(Family::V6));
-        let on_paths = links.iter().map(|link| IngressEndpoint {
-            ifname: link.ifname.clone(),
-            address: link.address,
-            subnets: Vec::new(),
-            default_source: routed
-                .or(Some(links[0].address))
-                .filter(|source| *source != link.address),
-            zones: true,
-        });
-        all.flatten().chain(on_paths).collect()
     }
 }

@@ -4,7 +4,7 @@ mod announcements;
 mod data_path;
 mod dns_records;
 mod encryption;
-mod endpoint;
+pub(crate) mod endpoint;
 mod external;
 pub(crate) mod gateway;
 mod ingress_interface;
@@ -12,6 +12,7 @@ mod packet_rules;
 mod reachability;
 mod record_store;
 mod restore;
+mod sandbox_rules;
 mod sandboxes;
 mod second_subnet;
 mod update;
@@ -309,7 +310,7 @@ impl Controller {
     }
 
     pub(crate) fn purge(&mut self) -> Result<()> {
-        self.delete_sandboxes(&self.sandbox_ids(), || Ok(()))?;
+        self.delete_sandboxes(&self.sandbox_ids())?;
         for id in self.network_ids() {
             self.remove_network(&id)?;
         }

@@ -10,6 +10,15 @@ use creel_failure::OrWarn;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+/// See [`Controller::early_deletions`].
+#[derive(Default)]
+pub(crate) struct EarlyDeletions {
+    pub(crate) namespaces: Vec<PathBuf>,
+    pub(crate) on_host: Vec<String>,
+    /// By network: its namespace, and the links in it.
+    pub(crate) on_overlays: BTreeMap<String, (Netns, Vec<String>)>,
+}
+
 impl Controller {
     pub(crate) fn create_sandbox(
         &mut self,
@@ -24,40 +33,58 @@ impl Controller {
         let sandbox = Sandbox::create(&path, id, dns, prepared)?;
         self.sandboxes.insert(id.to_string(), sandbox);
         self.save_sandbox(id).inspect_err(|_| {
-            self.delete_sandboxes(&[id.to_string()], || Ok(()))
+            self.delete_sandboxes(&[id.to_string()])
                 .or_warn("delete an unfinished sandbox")
         })?;
         Ok(path)
     }
 
-    /// Parts of these sandboxes that can be deleted first, without the lock, because the kernel takes long: links on
-    /// the host without published ports, and the mount points of the namespaces.
-    pub(crate) fn early_deletions(&self, ids: &[String]) -> (Vec<String>, Vec<PathBuf>) {
-        let known = || ids.iter().filter_map(|id| self.sandboxes.get(id));
-        let on_host = |e: &&Endpoint| {
-            let network = self.networks.get(&e.network_id);
-            e.published.is_empty() && !network.is_some_and(Network::is_overlay)
-        };
-        let endpoints = known().flat_map(|sandbox| &sandbox.record.endpoints);
-        let links = endpoints.filter(on_host).map(veth_name).collect();
-        let namespaces = known().map(|sandbox| self.records.netns_path(&sandbox.record.id));
-        (links, namespaces.collect())
+    /// Marks these sandboxes as ended, and returns their parts that can be deleted first, without the lock, because the kernel
+    /// takes long: links without published ports, and the mount points of the namespaces.
+    pub(crate) fn early_deletions(&mut self, ids: &[String]) -> EarlyDeletions {
+        let mut early = EarlyDeletions::default();
+        for id in ids {
+            let Some(sandbox) = self.sandboxes.get_mut(id) else {
+                continue;
+            };
+            sandbox.has_ended = true;
+            early.namespaces.push(self.records.netns_path(id));
+            for endpoint in sandbox.record.endpoints.iter().chain(&sandbox.unplugged) {
+                let links = match self.networks.get(&endpoint.network_id).map(|n| &n.devices) {
+                    Some(Devices::Overlay(overlay)) => {
+                        let entry = early.on_overlays.entry(endpoint.network_id.clone());
+                        &mut entry.or_insert_with(|| (overlay.netns.clone(), Vec::new())).1
+                    }
+                    _ if endpoint.published.is_empty() => &mut early.on_host,
+                    _ => continue,
+                };
+                links.push(veth_name(endpoint));
+            }
+        }
+        early
     }
 
-    pub(crate) fn has_overlay_links(&self, ids: &[String]) -> bool {
-        let known = ids.iter().filter_map(|id| self.sandboxes.get(id));
-        known
-            .flat_map(|sandbox| &sandbox.record.endpoints)
-            .any(|e| self.networks.get(&e.network_id).is_some_and(Network::is_overlay))
+    /// Frees the overlay address of `heir` if an ended sandbox has it. Unplugging a link is much faster than deleting it.
+    pub(crate) fn take_over_address(&mut self, heir: &Endpoint) -> Result<()> {
+        let devices = self.networks.get_mut(&heir.network_id).map(|n| &mut n.devices);
+        let Some(Devices::Overlay(overlay)) = devices else {
+            return Ok(());
+        };
+        let is_wanted = |e: &Endpoint| e.network_id == heir.network_id && e.address == heir.address;
+        for sandbox in self.sandboxes.values_mut().filter(|s| s.has_ended) {
+            if let Some(at) = sandbox.record.endpoints.iter().position(is_wanted) {
+                overlay.links.unplug(&veth_name(&sandbox.record.endpoints[at]))?;
+                sandbox.unplugged.push(sandbox.record.endpoints.remove(at));
+                return self
+                    .records
+                    .save("sandboxes", &sandbox.record.id, &sandbox.record);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the removed sandboxes. Dropping them takes the kernel a while, so the caller does it without the lock.
-    /// `await_early` returns when the early deletions are done.
-    pub(crate) fn delete_sandboxes(
-        &mut self,
-        ids: &[String],
-        await_early: impl FnOnce() -> Result<()>,
-    ) -> Result<Vec<Sandbox>> {
+    pub(crate) fn delete_sandboxes(&mut self, ids: &[String]) -> Result<Vec<Sandbox>> {
         let mut links_by_network: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let mut endpoints = Vec::new();
         for sandbox in ids.iter().filter_map(|id| self.sandboxes.get(id)) {
@@ -81,7 +108,6 @@ impl Controller {
                 _ => on_host.extend(links),
             }
         }
-        await_early()?;
         self.links.delete_all(&on_host)?;
         self.dns.stop(ids);
         let mut removed = Vec::new();
@@ -90,7 +116,13 @@ impl Controller {
             netns::remove(&self.records.netns_path(checked_id(id)?))?;
             self.records.delete("sandboxes", id)?;
         }
-        for network in endpoints.iter().map(|e| &e.network_id).collect::<BTreeSet<_>>() {
+        let unplugged = removed.iter().flat_map(|sandbox| &sandbox.unplugged);
+        for network in endpoints
+            .iter()
+            .chain(unplugged)
+            .map(|e| &e.network_id)
+            .collect::<BTreeSet<_>>()
+        {
             self.guard_network(network)?;
             self.update_endpoint_names(network);
         }

@@ -113,11 +113,12 @@ impl Controller {
         Ok(())
     }
 
+    /// Without those that have ended, whose links may be gone.
     pub(crate) fn sandboxes_on(&self, network: &str) -> Vec<String> {
         let attached = self
             .sandboxes
             .iter()
-            .filter(|(_, s)| s.endpoint(network).is_some());
+            .filter(|(_, s)| !s.has_ended && s.endpoint(network).is_some());
         attached.map(|(id, _)| id.clone()).collect()
     }
 

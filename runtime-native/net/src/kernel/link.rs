@@ -172,6 +172,19 @@ impl Links {
         )
     }
 
+    /// Sets a link down and detaches it from its bridge; a missing link is no error.
+    pub(crate) fn unplug(&mut self, name: &str) -> Result<()> {
+        let attributes = [LinkAttribute::IfName(name.into()), LinkAttribute::Controller(0)];
+        let mut link = message(0, attributes);
+        link.header.change_mask = LinkFlags::Up;
+        match self.socket.request(Message::route(NewLink(link), 0)) {
+            Err(e) if e.raw_os_error() != Some(libc::ENODEV) => {
+                Err(Error::system(format!("unplug the link {name}"), e))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Attaches a link to a bridge and sets it up, in one request.
     pub fn attach(&mut self, index: u32, master: u32) -> Result<()> {
         self.change(

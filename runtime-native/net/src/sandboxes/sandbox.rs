@@ -56,6 +56,10 @@ pub(crate) struct Sandbox {
     pub(crate) routed_visitor_links: Vec<VisitorLink>,
     /// The sockets of the DNS server, until it takes them.
     pub(crate) sockets: Option<DnsSockets>,
+    /// It waits for its deletion: its rules are not updated, and others may take its overlay addresses.
+    pub(crate) has_ended: bool,
+    /// The endpoints whose addresses were taken, and whose links are still to be deleted.
+    pub(crate) unplugged: Vec<Endpoint>,
 }
 
 /// A namespace that is ready to become a sandbox.
@@ -141,6 +145,8 @@ impl Sandbox {
             visitor_links: Vec::new(),
             routed_visitor_links: Vec::new(),
             sockets: Some(sockets),
+            has_ended: false,
+            unplugged: Vec::new(),
         }
     }
 

@@ -36,6 +36,7 @@ import { updateStopFirst } from "../successors.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "../update-settings.ts";
 import { keepCanary } from "./canary.ts";
 import { failureOfKeptTasks, failureOfSlots, stopNewTasks, type UpdateTaskFailure } from "./failures.ts";
+import { slotsToPrepare } from "./next-batch.ts";
 import {
   busyUntil,
   isIncomplete,
@@ -155,7 +156,11 @@ function updateSlots(
     rosterOf(view, service).pendingStops.some(({ task, reason }) => task === member && reason !== "update");
   const hasTurn = ({ old }: SlotState) =>
     !old.some((task) => memberWait(view, task, now) || (isDelayed && acceptsTraffic(task)));
-  const due = outdated.filter((s) => hasTurn(s) && !s.old.some(isLeaving)).slice(0, free);
+  const waiting = outdated.filter((s) => hasTurn(s) && !s.old.some(isLeaving));
+  const due = [
+    ...waiting.slice(0, free),
+    ...slotsToPrepare(slots, waiting.slice(free), settings, busy.length, now),
+  ];
   const replacement: NewTask[] = due.map(({ key }) => ({
     id: newId(),
     slot: typeof key === "number" ? key : 0,

@@ -34,21 +34,31 @@ impl Containers {
         reference: &str,
         condition: Condition,
     ) -> Result<mpsc::Receiver<std::result::Result<WaitReply, tonic::Status>>> {
-        let container = self.index.find(reference)?;
-        let shutdown = self.shutdown.clone();
+        let over = self.until(reference, condition)?;
         let (sender, receiver) = mpsc::channel(2);
-        let mut watched = container.watch();
-        let exits = watched.borrow().exits;
+        let reply = |kind| WaitReply { kind: Some(kind) };
         spawn(async move {
-            if sender
-                .send(Ok(WaitReply {
-                    kind: Some(Kind::Armed(true)),
-                }))
-                .await
-                .is_err()
-            {
+            if sender.send(Ok(reply(Kind::Armed(true)))).await.is_err() {
                 return;
             }
+            let result = tokio::select! {
+                result = over => result.map(Kind::Result).map(reply),
+                () = sender.closed() => return,
+            };
+            let _ = sender.send(result.map_err(Into::into)).await;
+        });
+        Ok(receiver)
+    }
+
+    /// Resolves when the condition holds. No exit after this call is missed, however late the future is polled.
+    pub(crate) fn until(
+        &self,
+        reference: &str,
+        condition: Condition,
+    ) -> Result<impl Future<Output = Result<WaitResult>> + use<>> {
+        let mut watched = self.index.find(reference)?.watch();
+        let (exits, shutdown) = (watched.borrow().exits, self.shutdown.clone());
+        Ok(async move {
             let over = watched.wait_for(|watched| match condition {
                 Condition::NotRunning => {
                     !(watched.has_process || watched.restarting) || watched.exits > exits || watched.removed
@@ -56,8 +66,7 @@ impl Containers {
                 Condition::NextExit => watched.exits > exits || watched.removed,
                 Condition::Removed => watched.removed,
             });
-            let stopping = || Err(EngineError::new(ErrorCode::Stopped, "creel-engine is stopping").into());
-            let result = tokio::select! {
+            tokio::select! {
                 over = over => match over {
                     Ok(watched) => Ok(WaitResult {
                         exit_code: watched.exit_code,
@@ -70,15 +79,8 @@ impl Containers {
                     // The last reference to the container is gone, so it was removed.
                     Err(_) => Ok(WaitResult::default()),
                 },
-                () = sender.closed() => return,
-                () = shutdown.requested() => stopping(),
-            };
-            let _ = sender
-                .send(result.map(|result| WaitReply {
-                    kind: Some(Kind::Result(result)),
-                }))
-                .await;
-        });
-        Ok(receiver)
+                () = shutdown.requested() => Err(EngineError::new(ErrorCode::Stopped, "creel-engine is stopping")),
+            }
+        })
     }
 }
