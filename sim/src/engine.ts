@@ -220,7 +220,7 @@ export class SimulatedEngine {
         call(2, () =>
           [...this.containers.values()].filter((container) => container.spec?.labels[label] !== undefined),
         ),
-      async createContainer(name, spec, reuse, start) {
+      createContainer: async (name, spec, reuse, start) => {
         const id = await call(2, () => this.#create(name, spec, reuse));
         if (!start) return { id };
         const started = startContainer(id);

@@ -1,5 +1,6 @@
 //! Tests of the engine on the real kernel. Each starts its own engine and uses its socket, as creeld does.
 
+mod batches;
 mod build_files;
 mod build_sessions;
 mod build_steps;

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::net::Ipv4Addr;
 
 impl Controller {
-    /// Updates the DNS names of a network.
+    /// Updates a network's domain and the DNS names of its load balancers.
     pub(crate) fn update_dns_names(&mut self, id: &str) {
         let Some(network) = self.networks.get(id) else {
             return;
@@ -21,10 +21,9 @@ impl Controller {
         );
         self.dns
             .change_network(id, |names| (names.domain, names.balancers) = (domain, balancers));
-        self.update_endpoint_names(id);
     }
 
-    /// Updates only the names of this node's endpoints on a network.
+    /// Updates the names of this node's endpoints on a network.
     pub(crate) fn update_endpoint_names(&mut self, id: &str) {
         let mut own = Names::default();
         for endpoint in self.sandboxes.values().filter_map(|s| s.endpoint(id)) {

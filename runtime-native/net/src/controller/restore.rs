@@ -21,6 +21,7 @@ impl Controller {
                 self.guard_network(&id)?;
             }
             self.update_dns_names(&id);
+            self.update_endpoint_names(&id);
         }
         for id in self.sandbox_ids() {
             self.serve_dns(&id)?;

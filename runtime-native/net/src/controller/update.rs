@@ -9,7 +9,7 @@ use crate::tables::ingress_filter::IngressFilter;
 use crate::tables::vip_rules::Vip;
 use crate::types::address::Mac;
 use crate::types::error::{Error, Result};
-use crate::types::model::Protocol;
+use crate::types::model::{Endpoint, Protocol};
 use crate::types::update::Update;
 use crate::types::visitor::Path;
 use std::collections::BTreeSet;
@@ -27,6 +27,11 @@ impl Controller {
             self.route_ingress();
         }
         let flows = self.withdrawn_udp_flows(id, &update);
+        // Peers matter to names only where their nodes are silent.
+        let changes_names = update.full
+            || !update.set.is_empty()
+            || !update.remove.is_empty()
+            || !self.silent_nodes.is_empty();
         let (vips, opened) = self.apply_balancers(id, update)?;
         let network = self
             .networks
@@ -42,7 +47,9 @@ impl Controller {
         self.forget_unanswered(id, opened);
         self.conntrack
             .flush_udp(flows.namespaces.clone(), flows.backends.clone());
-        self.update_dns_names(id);
+        if changes_names {
+            self.update_dns_names(id);
+        }
         self.save_network(id)?;
         Ok(flows)
     }
@@ -93,6 +100,9 @@ impl Controller {
             (backends.is_none() == remove).then(|| (*vip, backends.cloned()))
         };
         let changes: Vec<_> = vips.iter().filter_map(change).collect();
+        if changes.is_empty() {
+            return Ok(());
+        }
         sandbox
             .table
             .change(&network.record.spec.vips_of_families(&changes))
@@ -137,10 +147,23 @@ impl Controller {
     fn forget_unanswered(&self, network: &str, opened: Opened) {
         self.conntrack
             .flush_unanswered(vec![self.netns.clone()], opened.ports, Vec::new());
-        // The node's own connections to these addresses are with other hosts.
-        let namespaces = self.namespaces_on(network).split_off(1);
+        let network = &self.networks[network];
+        let Devices::Overlay(overlay) = &network.devices else {
+            return;
+        };
+        if opened.vips.is_empty() {
+            return;
+        }
+        // Only where the addresses are translated, since each namespace costs a pass over the kernel's whole table.
+        let translates = |own: &Endpoint| {
+            let mut balancers = opened.balancers.iter().map(|id| &network.record.balancers[id]);
+            !overlay.shares_balancer() || balancers.any(|balancer| balancer.has_backend(own.address))
+        };
+        let sandboxes = self.sandboxes.values();
+        let sandboxes = sandboxes.filter(|s| s.endpoint(network.record.spec.id()).is_some_and(translates));
+        let namespaces = std::iter::once(&overlay.netns).chain(sandboxes.map(|s| &s.netns));
         self.conntrack
-            .flush_unanswered(namespaces, Vec::new(), opened.vips);
+            .flush_unanswered(namespaces.cloned().collect(), Vec::new(), opened.vips);
     }
 
     /// A UDP flow has no end, so it would stay with a former backend for as long as that runs.
@@ -246,7 +269,9 @@ impl Controller {
                 removed.extend(network.record.spec.addresses(address));
             }
         }
-        self.conntrack.flush(self.namespaces_on(id), removed);
+        if !removed.is_empty() {
+            self.conntrack.flush(self.namespaces_on(id), removed);
+        }
         match self.networks[id].is_encrypted() {
             true => self.update_tunnel(),
             false => self.update_vxlan_senders(id),
@@ -277,6 +302,7 @@ impl Controller {
                 .get(&balancer.id)
                 .is_some_and(|old| !old.backends.is_empty());
             if !answered && !balancer.backends.is_empty() {
+                opened.balancers.push(balancer.id.clone());
                 let udp = balancer.ports.iter().filter(|p| p.protocol == Protocol::Udp);
                 opened.ports.extend(udp.map(|p| p.published));
                 opened.vips.extend(
@@ -323,4 +349,6 @@ struct Opened {
     /// UDP ports that are published on every node.
     ports: Vec<u16>,
     vips: Vec<IpAddr>,
+    /// The ids of their balancers.
+    balancers: Vec<String>,
 }

@@ -206,15 +206,17 @@ fn run(commands: &Receiver<Command>) {
     let mut rest_until = Instant::now();
     while let Ok(first) = commands.recv() {
         let (mut namespaces, mut obsolete) = (Vec::new(), Obsolete::default());
+        // Apart from the others, because no set tells which namespaces have such entries.
+        let (mut opened_in, mut opened) = (Vec::new(), Obsolete::default());
         let mut take = |command| match command {
             Command::Flush(netns, removed) => {
                 namespaces.extend(netns);
                 obsolete.removed.extend(removed);
             }
             Command::FlushUnanswered(netns, ports, addresses) => {
-                namespaces.extend(netns);
-                obsolete.ports.extend(ports);
-                obsolete.addresses.extend(addresses);
+                opened_in.extend(netns);
+                opened.ports.extend(ports);
+                opened.addresses.extend(addresses);
             }
             Command::FlushUnreplied(netns, silent) => {
                 namespaces.extend(netns);
@@ -235,11 +237,12 @@ fn run(commands: &Receiver<Command>) {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
-        if obsolete.is_empty() {
-            continue;
-        }
         let started = Instant::now();
-        flush_all(namespaces, &obsolete);
+        for (namespaces, entries) in [(opened_in, opened), (namespaces, obsolete)] {
+            if !entries.is_empty() {
+                flush_all(namespaces, &entries);
+            }
+        }
         rest_until = Instant::now() + MAX_REST.min(started.elapsed() * REST_FACTOR);
     }
 }

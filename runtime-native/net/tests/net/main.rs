@@ -2,6 +2,7 @@
 
 mod announcements;
 mod balancing;
+mod batches;
 mod bridge;
 mod common;
 mod conntrack;
