@@ -49,7 +49,16 @@ function twoTeams(): TwoTeams {
     teams.apply("putConfig", { config: Config.fromPartial({ id, spec: named(id), revisions, revision: 1 }) });
     const steps = [{ error: ERROR, note: ERROR }];
     teams.write(
-      DEPLOYMENTS.put(Deployment.fromPartial({ id, stack, error: ERROR, warnings: [ERROR], steps })),
+      DEPLOYMENTS.put(
+        Deployment.fromPartial({
+          id,
+          stack,
+          error: ERROR,
+          warnings: [ERROR],
+          steps,
+          canary: { secret: SECRET },
+        }),
+      ),
       PROCEDURES.put(
         Procedure.fromPartial({
           id,
@@ -114,6 +123,10 @@ describe("a limited user's view", () => {
       assert.doesNotMatch(textOf(viewed), /hunter2|registry-password/);
       assert.equal(read(viewer, "missing"), undefined);
     });
+
+  it("has a canary's secret for the stack's deployers", async () => {
+    assert.equal((await viewOf(teams, DEPLOYER)).of(DEPLOYMENTS).get("shop_db")?.canary?.secret, SECRET);
+  });
 
   it("has the whole spec of a deployer's own service, so that they can update it", async () => {
     const container = (await viewOf(teams, DEPLOYER)).service("shop_db")?.spec.task.container;

@@ -10,6 +10,7 @@ import {
   type NodeSpec,
   NodeState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { RaftStatus } from "node-raft-server";
 import { requireFeatures } from "../../src/control/features.ts";
 import type { DiagnosticContext } from "../../src/diagnostics/causes/problem.ts";
@@ -62,6 +63,20 @@ describe("the cluster's version", () => {
   const promote = (id: string) => updateNode(id, { role: NodeRole.NODE_ROLE_MANAGER });
   const problems = () =>
     detectNodeProblems({ view: sim.view, now: sim.now } as DiagnosticContext).map(({ Kind }) => Kind);
+
+  it("refuses a canary and its promotion until all nodes are upgraded", () => {
+    add("b", "previous", "worker");
+    const value = Deploy.fromPartial({ stack: "s", content: {}, canaryPercent: 0 });
+    const deploy = () => ask({ kind: { $case: "deploy", value } });
+    const promotion = { stack: "s", author: "", number: 0 };
+    assert.throws(deploy, { code: "nodes_outdated", message: /a canary release/ });
+    assert.throws(() => ask({ kind: { $case: "promoteCanary", value: promotion } }), {
+      code: "nodes_outdated",
+    });
+    install("b", "this");
+    sim.settle();
+    assert.equal(deploy().id, "s/1");
+  });
 
   it("rises when the last node is upgraded, and never falls", () => {
     add("b", "previous", "manager");

@@ -191,6 +191,36 @@ describe("a canary", () => {
     assert.equal(sim.versions, "10 web:1");
   });
 
+  it("keeps the old version's replicas until the promotion, if the release has fewer", async () => {
+    const sim = new CanaryCluster(shop(1));
+    await sim.hold(shop(2, { mode: { $case: "replicated", value: { replicas: 2 } } }), 50);
+    assert.equal(sim.versions, "4 web:1, 2 web:2");
+    sim.promote();
+    assert.deepEqual([(await sim.finish()).error, sim.versions], ["", "2 web:2"]);
+  });
+
+  it("stops no old task to make room, and keeps its share if a higher one does not fit", async () => {
+    const sim = new CanaryCluster(undefined);
+    for (const { id, status, description } of sim.view.nodes())
+      sim.setNode(id, status, {
+        ...description!,
+        resources: { ...description!.resources!, memoryBytes: 2e9 },
+      });
+    const web = { task: { reservations: { memoryBytes: 1e9 } } };
+    await sim.deploy(shop(1, web));
+    await sim.hold(shop(2, web));
+    const old = servingTasks(sim.view, sim.web).map(({ id }) => id);
+    sim.promote(100);
+    await sim.probeFor(400_000);
+    assert.deepEqual([servingTasks(sim.view, sim.web).map(({ id }) => id), sim.split?.percent], [old, 10]);
+    assert.match(
+      sim.last.steps.find(({ service }) => service === "s_web")?.note ?? "",
+      /gets 10%.*insufficient/,
+    );
+    sim.promote();
+    assert.deepEqual([(await sim.finish()).error, sim.versions], ["", "4 web:2"]);
+  });
+
   for (const failureAction of ["pause", "continue", "rollback"] as const)
     it(`is rolled back if it is clearly worse, with failure_action ${failureAction}`, async () => {
       const sim = await holding({ update: { parallelism: 1, order: "start-first", failureAction } }, 1);
@@ -341,6 +371,10 @@ describe("a canary's other services", () => {
       /^changes its published/,
       (version) =>
         routed({ endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 + version }] } })(version),
+    ],
+    [
+      /^changes its routes/,
+      (version) => routed({ labels: { "creel.http.hosts": `v${version}.internal` } })(version),
     ],
     [/^is new/, (version) => (version === 1 ? [] : routed({})(version))],
     [/^is removed/, (version) => (version === 1 ? routed({})(version) : [])],

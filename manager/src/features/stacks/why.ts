@@ -11,6 +11,8 @@ export function deploymentCauses(view: StoreView, service: Service): WhyCause[] 
   const step = deployment?.steps.find((each) => each.service === name);
   if (!deployment || !step) return [];
   const { number, steps, error, startedAt, endedAt } = deployment;
+  if (step.state === "waiting" && step.awaitsPromotion)
+    return [newCause("deployment", startedAt, `deployment ${number} updates it when its canary is promoted`)];
   if (step.state === "waiting" && step.changes) {
     const { dependsOn } = contentOf(view, deployment.content).services.find(
       ({ spec }) => spec.name === name,

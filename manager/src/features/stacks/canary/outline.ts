@@ -54,11 +54,11 @@ export function outlineCanary(
   }
   return {
     ...canary,
-    services: [...sharing].map(([name, spec]) => ({
-      name,
-      sites: sitesOf(spec),
-      replicas: replicasForShare(canary.percent, replicasIn(spec)),
-    })),
+    services: [...sharing].map(([name, spec]) => {
+      const all = Math.max(replicasIn(spec), replicasIn(view.serviceByName(name)?.spec ?? spec));
+      const keptReplicas = all > replicasIn(spec) ? all : undefined;
+      return { name, sites: sitesOf(spec), replicas: replicasForShare(canary.percent, all), keptReplicas };
+    }),
     waiting: [...waiting].map(([name, reason]) => ({ name, reason })),
   };
 }
@@ -83,7 +83,7 @@ function reasonToWait(
   if (!current || action !== "update") return "is new";
   if (current.stopped || replicasIn(current.spec) * replicasIn(next) === 0)
     return isReplicated(current) ? "has no replicas" : "runs on every node";
-  if (servedRoutes(current.spec).length === 0) return "has no route yet";
+  if (!isDeepStrictEqual(routeShapes(current.spec), routeShapes(next))) return "changes its routes";
   if (!replacesTasks(details)) return "keeps its tasks";
   if (current.updateStatus?.state.endsWith("paused")) return "has a failed update";
   if (!isDeepStrictEqual(publishedPorts(current.spec), publishedPorts(next)))
@@ -94,6 +94,11 @@ function reasonToWait(
     policyOf(next, contextIn(services, next.name)),
   );
   return overlap === "OVERLAP_NEVER" ? `cannot run in two versions (${reason})` : undefined;
+}
+
+/** The parts of routes that the old version depends on. The proxies know each version's port, but only one set of routes. */
+function routeShapes(spec: ServiceSpec): Set<string> {
+  return new Set(servedRoutes(spec).map(({ id, stripPath, h2c, tls }) => `${id} ${stripPath} ${h2c} ${tls}`));
 }
 
 function publishedPorts({ endpoint }: ServiceSpec): Set<string> {

@@ -1,11 +1,15 @@
-import { conflict, invalid } from "@creel/shared";
+import { conflict, invalid, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment, DeploymentStep, PromoteCanary } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { isHolding, openCanary, takesShare } from "@creel/shared/kinds/canary";
-import { DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { contentOf, DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
 import type { Proposal, RequestContext } from "../../../control/proposal.ts";
+import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
+import { untilPromotion } from "./share.ts";
 
 export function checkPercent(percent: number): void {
   if (!(percent >= 0 && percent <= 100)) throw invalid("a canary's share must be between 0% and 100%");
@@ -44,17 +48,37 @@ export function promoteCanary(
     awaitsPromotion: undefined,
     appliedAt: isServing(step) && isHolding(deployment) ? now : step.appliedAt,
   }));
-  const restarts = deployment.steps.filter(isServing).flatMap((step): Action[] => {
-    const service = view.serviceByName(step.service);
-    if (service?.updateStatus?.state !== "updating") return [];
-    const status = { ...service.updateStatus, startedAt: now };
-    const value = { serviceId: service.id, status, ifVersion: service.meta?.version };
-    return [{ kind: { $case: "setUpdateStatus", value } }];
+  const updates = deployment.steps.flatMap(({ service: name, attempts }) => {
+    const service = attempts > 0 && takesShare(deployment, name) ? view.serviceByName(name) : undefined;
+    return service ? [...restartUpdate(service, now), ...scaleToRelease(view, deployment, service)] : [];
   });
   const canary = { ...deployment.canary, promotedAt: now, promotedBy: author };
   return {
-    actions: [store({ canary, steps, probationUntil: 0 }), ...restarts],
+    actions: [store({ canary, steps, probationUntil: 0 }), ...updates],
     id: deployment.id,
     warnings: [],
   };
+}
+
+function restartUpdate({ id: serviceId, meta, updateStatus }: Service, now: Millis): Action[] {
+  if (updateStatus?.state !== "updating") return [];
+  const value = { serviceId, status: { ...updateStatus, startedAt: now }, ifVersion: meta?.version };
+  return [{ kind: { $case: "setUpdateStatus", value } }];
+}
+
+/** Applies the release's lower number of replicas, unless the service was scaled during the canary. */
+function scaleToRelease(view: StoreView, deployment: Deployment, { id, spec, scaling }: Service): Action[] {
+  const wanted = contentOf(view, deployment.content).services.find(
+    (each) => each.spec.name === spec.name,
+  )?.spec;
+  const kept = wanted && untilPromotion(deployment, wanted);
+  if (!wanted || !kept || kept === wanted || replicasIn(kept) !== replicasIn(spec)) return [];
+  return [
+    {
+      kind: {
+        $case: "scaleService",
+        value: { serviceId: id, ifVersion: 0, replicas: replicasIn(wanted), scaling },
+      },
+    },
+  ];
 }

@@ -5,9 +5,15 @@ import type { CanaryPlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { replicasForShare, takesShare } from "@creel/shared/kinds/canary";
 import { stuckText } from "../../../diagnostics/causes/verdict.ts";
-import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
+import { replicasIn, withReplicas } from "../../../state/feature-state/scaling-rule.ts";
 import type { Observation } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";
+
+/** The release's spec as it is applied until the promotion: a lower number of replicas would shrink the old version too. */
+export function untilPromotion({ canary }: Deployment, spec: ServiceSpec): ServiceSpec {
+  const kept = canary?.services.find(({ name }) => name === spec.name)?.keptReplicas;
+  return kept && canary?.promotedAt === 0 ? withReplicas(spec, kept) : spec;
+}
 
 /** For a service that is about to get `next`; undefined unless that is a canary. */
 export function firstCanaryPlan(

@@ -11,7 +11,7 @@ import { factsIn } from "@creel/shared/service-facts";
 import { withAwaitedPorts } from "../../../control/awaited-ports.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { isJob } from "../../../state/store/mod.ts";
-import { followShare } from "../canary/share.ts";
+import { followShare, untilPromotion } from "../canary/share.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
 import { conditionsOf, isUnplaced, meetsDependency } from "../rollout/conditions.ts";
@@ -181,7 +181,8 @@ export function interrupt(round: Round): void {
 export function targetFor(round: Round, step: DeploymentStep): Target {
   const current = round.view.serviceByName(step.service);
   const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
-  return targetOf(round.view, serviceIn(round, step.service).spec, current, undefined, forceUpdate);
+  const wanted = untilPromotion(round.deployment, serviceIn(round, step.service).spec);
+  return targetOf(round.view, wanted, current, undefined, forceUpdate);
 }
 
 function apply(round: Round, step: DeploymentStep): void {

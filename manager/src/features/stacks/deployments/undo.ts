@@ -16,6 +16,7 @@ import { stopNewTasks } from "../../../orchestration/loops/updater/failures.ts";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
 import { replicasIn, withReplicas } from "../../../state/feature-state/scaling-rule.ts";
 import { isJob } from "../../../state/store/mod.ts";
+import { untilPromotion } from "../canary/share.ts";
 import { isChangedManually } from "../manual-changes.ts";
 import { withLabels } from "../rollback/labels.ts";
 import { setState } from "../rollout/state.ts";
@@ -95,7 +96,7 @@ export function undoSteps(round: Round, steps: DeploymentStep[]): DeploymentStep
 /** Keeps a number of replicas that does not come from the release. */
 function withLaterScaling(round: Round, { spec }: Service, restored: ServiceSpec): ServiceSpec {
   const replicas = replicasIn(spec);
-  return replicas === replicasIn(serviceIn(round, spec.name).spec)
+  return replicas === replicasIn(untilPromotion(round.deployment, serviceIn(round, spec.name).spec))
     ? restored
     : withReplicas(restored, replicas);
 }
