@@ -9,7 +9,7 @@ import type { Proposal, RequestContext } from "../../../control/proposal.ts";
 import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
-import { untilPromotion } from "./share.ts";
+import { untilPromotion } from "../rollout/canary.ts";
 
 export function checkPercent(percent: number): void {
   if (!(percent >= 0 && percent <= 100)) throw invalid("a canary's share must be between 0% and 100%");

@@ -6,8 +6,8 @@ import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { replicasForShare, takesShare } from "@creel/shared/kinds/canary";
 import { stuckText } from "../../../diagnostics/causes/verdict.ts";
 import { replicasIn, withReplicas } from "../../../state/feature-state/scaling-rule.ts";
-import type { Observation } from "../rollout/observation.ts";
 import type { Round } from "../round.ts";
+import type { Observation } from "./observation.ts";
 
 /** The release's spec as it is applied until the promotion: a lower number of replicas would shrink the old version too. */
 export function untilPromotion({ canary }: Deployment, spec: ServiceSpec): ServiceSpec {
