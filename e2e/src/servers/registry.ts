@@ -16,6 +16,8 @@ export interface RegistryOptions {
   users?: Record<string, string>;
   /** The storage folder of a registry that ran before. */
   storage?: string;
+  /** The server, in place of Debian's. */
+  program?: string;
 }
 
 /**
@@ -76,8 +78,8 @@ export class TestRegistry {
     };
     // JSON is YAML
     writeFileSync(join(dir, "config.yml"), JSON.stringify(config));
-    const command = 'docker-registry serve "$0/config.yml" >"$0/log" 2>&1 & echo $!';
-    const started = lab.exec(node, ["sh", "-c", command, dir]);
+    const command = '"$1" serve "$0/config.yml" >"$0/log" 2>&1 & echo $!';
+    const started = lab.exec(node, ["sh", "-c", command, dir, options.program ?? "docker-registry"]);
     assert.equal(started.code, 0, started.stderr);
     const [user] = Object.entries(users ?? {}).map((each) => each.join(":"));
     const address = `${host}:${port}`;
@@ -107,6 +109,29 @@ export class TestRegistry {
       `docker://${this.address}/${name}`,
     ]);
     assert.equal(code, 0, `skopeo copy ${source} ${name}: ${stderr}`);
+  }
+
+  /** Adds an index of manifests that its repository has, as `REPOSITORY:TAG`. The registry must be open to all. */
+  putIndex(name: string, manifests: object[]): void {
+    const mediaType = "application/vnd.oci.image.index.v1+json";
+    const url = `http://${this.address}/v2/${name.replace(":", "/manifests/")}`;
+    const { code, stderr } = this.#lab.exec(
+      this.#node,
+      [
+        "curl",
+        "-fsS",
+        "--noproxy",
+        "*",
+        "-XPUT",
+        "-H",
+        `Content-Type: ${mediaType}`,
+        "--data-binary",
+        "@-",
+        url,
+      ],
+      JSON.stringify({ schemaVersion: 2, mediaType, manifests }),
+    );
+    assert.equal(code, 0, stderr);
   }
 
   /** Stops the registry; its storage can be used by another one. */

@@ -10,7 +10,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use tokio::sync::OnceCell;
 
 use super::auth::{Authenticator, TokenRequest};
-use super::error::{ErrorKind, RegistryError, Result, Retry};
+use super::error::{ErrorKind, RegistryError, Result};
 use super::options::{RegistryAuth, RegistryOptions};
 use super::response;
 use super::tls::Certificates;
@@ -144,9 +144,7 @@ impl Endpoint {
     async fn ping(&self, base: Url, clients: Clients) -> Result<Connection> {
         let url = join(&base, "v2/")?;
         let silence = self.options.silence_timeout;
-        let sent = transport::send(clients.own.get(url.clone()), &url, silence).await;
-        // Fail early if the registry is unreachable.
-        let response = sent.map_err(|error| error.with_retry(Retry::No))?;
+        let response = transport::probe(clients.own.get(url.clone()), &url, silence).await?;
         if response.status() == StatusCode::BAD_REQUEST {
             let error = response::error_of(response, "", silence).await;
             return Err(RegistryError::invalid(error.to_string()));

@@ -81,13 +81,31 @@ fn build(builder: reqwest::ClientBuilder, options: &RegistryOptions) -> Result<C
 
 /// Sends a request and waits at most `silence` for the response headers. The response has the method as an extension.
 pub(super) async fn send(request: RequestBuilder, url: &Url, silence: Duration) -> Result<Response> {
+    let sent = tokio::time::timeout(silence, execute(request)).await;
+    sent.map_err(|_| silent(url, silence))?
+        .map_err(|error| failure(&error, url))
+}
+
+/// Like `send`, for the first request: an unreachable server fails at once, and only a broken connection is retried.
+pub(super) async fn probe(request: RequestBuilder, url: &Url, silence: Duration) -> Result<Response> {
+    match tokio::time::timeout(silence, execute(request)).await {
+        Ok(Ok(response)) => Ok(response),
+        Ok(Err(error)) if is_broken(&error) => Err(failure(&error, url)),
+        Ok(Err(error)) => Err(failure(&error, url).with_retry(Retry::No)),
+        Err(_) => Err(silent(url, silence).with_retry(Retry::No)),
+    }
+}
+
+/// Whether a connection was established, and then ended without a response. TLS 1.3 rejects a client's certificate this late.
+fn is_broken(error: &reqwest::Error) -> bool {
+    error.is_request() && !error.is_connect() && find::<rustls::Error>(error).is_none()
+}
+
+async fn execute(request: RequestBuilder) -> reqwest::Result<Response> {
     let (client, request) = request.build_split();
-    let request = request.map_err(|error| failure(&error, url))?;
+    let request = request?;
     let method = request.method().clone();
-    let sent = tokio::time::timeout(silence, client.execute(request)).await;
-    let mut response = sent
-        .map_err(|_| silent(url, silence))?
-        .map_err(|error| failure(&error, url))?;
+    let mut response = client.execute(request).await?;
     response.extensions_mut().insert(method);
     Ok(response)
 }

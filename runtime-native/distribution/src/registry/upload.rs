@@ -61,6 +61,14 @@ struct Upload {
     progress: Arc<dyn Fn(u64) + Send + Sync>,
 }
 
+/// Where an upload continues.
+struct Position {
+    /// Changes with each response.
+    url: Url,
+    /// How many bytes the registry has.
+    offset: u64,
+}
+
 /// The state of a request body.
 #[derive(Default)]
 struct Sending {
@@ -101,25 +109,32 @@ impl Repository {
             progress: Arc::new(progress),
         };
         let mut attempts = self.attempts();
+        let mut resumed: Option<Position> = None;
         loop {
-            let url = match session.take() {
-                Some(url) => url,
-                None => match self.begin(Vec::new(), String::new()).await? {
-                    Some(url) => url,
+            let is_resumed = resumed.is_some();
+            let mut at = match (resumed.take(), session.take()) {
+                (Some(at), _) => at,
+                (None, Some(url)) => Position { url, offset: 0 },
+                (None, None) => match self.begin(Vec::new(), String::new()).await? {
+                    Some(url) => Position { url, offset: 0 },
                     None => return Ok(Uploaded::Sent),
                 },
             };
-            let mut offset = 0;
-            let mut at = url;
-            loop {
-                let Err(error) = upload.send(&at, offset).await else {
-                    return Ok(Uploaded::Sent);
-                };
+            let Err(error) = upload.send(&mut at).await else {
+                return Ok(Uploaded::Sent);
+            };
+            if is_resumed && error.retry() == Retry::No {
+                // A registry may describe an upload that it cannot continue. A new one shows whether the error lasts.
+                attempts
+                    .wait(error.with_retry(Retry::Later(Some(Duration::ZERO))))
+                    .await?;
+            } else {
                 attempts.wait(error).await?;
-                match upload.state(&at).await {
-                    Some(state) => (at, offset) = state,
-                    None => break,
-                }
+                resumed = upload.position(&at.url).await;
+            }
+            // The registry may have completed the upload although its answer was lost.
+            if resumed.is_none() && at.offset == blob.size && self.holds(&blob.digest).await? {
+                return Ok(Uploaded::Sent);
             }
         }
     }
@@ -151,22 +166,25 @@ impl Repository {
 }
 
 impl Upload {
-    /// The address and offset at which an interrupted upload continues; none if the registry has discarded it.
-    async fn state(&self, session: &Url) -> Option<(Url, u64)> {
+    /// Where an interrupted upload continues; none if the registry has discarded or completed it.
+    async fn position(&self, session: &Url) -> Option<Position> {
         let call = Call::new(Method::GET, session.clone(), &self.scopes);
         let response = self.endpoint.send(&call).await.ok()?;
         let range = response.headers().get(RANGE)?.to_str().ok()?;
         let last: u64 = range.rsplit('-').next()?.parse().ok()?;
         // "0-0" means either no bytes or one byte.
         let offset = if last == 0 { 0 } else { last + 1 };
-        let session = next_session(&response).ok()?;
-        (offset <= self.blob.size).then_some((session, offset))
+        let url = next_session(&response).ok()?;
+        (offset <= self.blob.size).then_some(Position { url, offset })
     }
 
-    /// Sends the blob from `offset` on, and completes the upload.
-    async fn send(&self, session: &Url, offset: u64) -> Result<()> {
-        let response = self.patch(session, offset).await?;
-        let mut url = next_session(&response)?;
+    /// Sends what the registry lacks of the blob, and completes the upload.
+    async fn send(&self, at: &mut Position) -> Result<()> {
+        if at.offset < self.blob.size {
+            at.url = next_session(&self.patch(&at.url, at.offset).await?)?;
+            at.offset = self.blob.size;
+        }
+        let mut url = at.url.clone();
         url.query_pairs_mut()
             .append_pair("digest", self.blob.digest.as_str());
         let headers = self.headers(&url).await?;

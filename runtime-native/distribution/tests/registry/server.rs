@@ -203,6 +203,8 @@ pub enum Fault {
     Silence(usize, Duration),
     /// Takes so many bytes of the request's body, then ends the connection.
     CutUpload(usize),
+    /// Lets the registry apply the request, but answers with this status; with none, it ends the connection.
+    LoseAnswer(Option<&'static str>),
 }
 
 /// A proxy before a registry. `fault` chooses by the request and how many of the same method and path came before.
@@ -220,6 +222,12 @@ pub fn proxy(registry: &str, fault: impl Fn(&Request, usize) -> Fault + Send + S
         match fault(request, number) {
             Fault::Answer(status, headers, body) => answer(stream, status, &headers, &body),
             Fault::CutUpload(length) => drop(stream.read_exact(&mut vec![0; length])),
+            Fault::LoseAnswer(status) => {
+                forward(&registry, request, stream);
+                if let Some(status) = status {
+                    answer(stream, status, "", b"");
+                }
+            }
             fault => {
                 let (mut head, mut body) = forward(&registry, request, stream);
                 if let Fault::Change(change) = fault {

@@ -94,6 +94,29 @@ async fn interrupted_upload_resumes_if_the_registry_supports_it() {
 }
 
 #[tokio::test]
+async fn blob_is_not_sent_again_if_only_its_completion_fails() {
+    let registry = DockerRegistry::start();
+    let faults: [fn() -> Fault; 2] = [
+        || Fault::Answer("502 Bad Gateway", String::new(), Vec::new()),
+        || Fault::LoseAnswer(Some("502 Bad Gateway")),
+    ];
+    for (seed, fault) in (30..).zip(faults) {
+        let proxy = proxy(&registry.host, move |request, number| {
+            match (request.method.as_str(), number) {
+                ("PUT", 0) => fault(),
+                _ => Fault::None,
+            }
+        });
+        let repository = repository(&proxy.host, "app", quick(), &RegistryAuth::default());
+        let layer = content(seed, 1000);
+        assert_eq!(upload(&repository, &[], &layer).await.unwrap(), Uploaded::Sent);
+        assert_eq!(download(&repository, &describe("", &layer)).await.unwrap(), layer);
+        let seen = proxy.seen();
+        assert_eq!(seen.iter().filter(|request| request.method == "PATCH").count(), 1);
+    }
+}
+
+#[tokio::test]
 async fn short_or_mismatched_blob_is_not_pushed() {
     let registry = DockerRegistry::start();
     let repository = registry.repository("app");

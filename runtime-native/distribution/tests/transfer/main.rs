@@ -4,6 +4,7 @@
 #[path = "../registry/http.rs"]
 mod http;
 mod node;
+mod one_failure;
 mod pull;
 mod push;
 #[allow(dead_code)]
