@@ -76,6 +76,7 @@ export interface Service extends OptionKeys {
   depends_on?: Record<string, Dependency>;
   build?: Build;
   pull_policy?: string;
+  pull_refresh_after?: string;
   container_name?: string;
   links?: string[];
   external_links?: string[];

@@ -252,7 +252,7 @@ services:
       `annotations attach blkio_config build cgroup cgroup_parent cgroupns_mode container_name cpu_count cpu_percent cpu_period
       cpu_rt_period cpu_rt_runtime depends_on develop device_cgroup_rules domainname expose external_links gpus links mac_address
       mem_swappiness network_mode oom_kill_disable post_start pre_start pre_stop pull_policy runtime storage_opt use_api_socket
-      userns_mode uts`.split(/\s+/);
+      pull_refresh_after userns_mode uts`.split(/\s+/);
     const ofNetwork =
       "ipv4_address ipv6_address link_local_ips mac_address gw_priority interface_name priority".split(" ");
     for (const value of ["what?", "-7.5", "[[1]]", "[a, {b: c}]", "{a: {b: [c]}}", "true"]) {

@@ -139,18 +139,25 @@ export class ImageLookups {
     return resolved;
   }
 
-  /** The policy of a service with this `pull_policy`, which `--pull` overrides. */
+  /** The policy of a service with this `pull_policy`, which `--pull` overrides. A refresh counts as due. */
   policyOf(pullPolicy = ""): PullPolicy {
     const { pull = "policy" } = this.#options;
     if (pull !== "policy") return pull;
     if (pullPolicy === "never") return "never";
-    if (/^(always|daily|weekly|every_.*)$/.test(pullPolicy)) return "always";
+    if (/^(always|refresh|daily|weekly|every_.*)$/.test(pullPolicy)) return "always";
     return /^(missing|if_not_present)$/.test(pullPolicy) ? "missing" : "default";
   }
 
   /** Looks a tag up on the nodes alone, whatever `--pull` says, bypassing the cache. */
   onNodes(image: string): Promise<ImageResolution> {
     return this.#fetch(image, "never");
+  }
+
+  /** The milliseconds since a node last pulled or tagged an image; undefined if none has it. */
+  async ageOf(image: string): Promise<number | undefined> {
+    const found = await this.onNodes(image);
+    if ("error" in found || found.taggedAt === 0) return undefined;
+    return Math.max(0, this.#context.client.clock.now() - 1000 * found.taggedAt);
   }
 
   /** Nodes fetch images from each other by name and digest, so an image referenced by ID is tagged with the service's name. */

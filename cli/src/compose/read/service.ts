@@ -211,6 +211,7 @@ const KEYS: Keys = {
     pre_start: list(preStartHook),
     pre_stop: list(hook),
     pull_policy: optional(pullPolicy),
+    pull_refresh_after: optional(duration),
     runtime: optional(text),
     use_api_socket: bool,
     userns_mode: optional(text),

@@ -82,7 +82,9 @@ export const SERVICE_NOTES: Record<string, Note> = {
     "Runs before a task gets its stop signal, for at most `stop_grace_period`. The task also stops if a hook fails, which `creel service ps` and `creel down` show.",
   privileged: HOST_ACCESS,
   pull_policy:
-    "By default, each `creel up` checks the registry for a newer image with the tag, but a public image stays on its data. With `always` it moves too, and with `missing` nothing is checked. `daily`, `weekly` and `every_…` are treated as `always`.",
+    "By default, each `creel up` checks the registry for a newer image with the tag, but a public image stays on its data. With `always` it moves too, and with `missing` nothing is checked. `daily`, `weekly`, `every_12h` and `refresh` mean `missing` until the image has been on the nodes for that long, and then `always`, except for a database with data. Only `creel up` pulls.",
+  pull_refresh_after:
+    "The period of `pull_policy: refresh`, such as `12h` or `1w`. Without it, each `creel up` checks the tag.",
   restart:
     'Applies if `deploy.restart_policy` is not set. With `"no"` a task runs once, and is not restarted after a reboot either.',
   runtime: HOST_ACCESS,

@@ -84,7 +84,7 @@ export async function resolveImages(
         o.promotion || buildable.includes(repositoryOf(imageOf(key))) ? (await building).get(key) : undefined;
       if (builtImage)
         return ofServices.set(key, { image: tag, volumes: await lookups.volumesOfBuilt(builtImage.id) });
-      const image = await choice.pin(clusterName(name, key), imageOf(key), services[key]?.pull_policy);
+      const image = await choice.pin(clusterName(name, key), imageOf(key), services[key]);
       return ofServices.set(key, { image, volumes: lookups.volumesOf(image) });
     }),
   );

@@ -167,10 +167,11 @@ async function withImagesAndHooks(
     services.push(job);
     if (!ownImage) continue;
     const builtImage = findBuiltImage(ownImage, built, name, model);
-    const policy = model.services[job.key]?.pull_policy;
     setImage(
       job,
-      builtImage ? withDefaultTag(ownImage) : await choice.pin(job.Spec.Name, ownImage, policy),
+      builtImage
+        ? withDefaultTag(ownImage)
+        : await choice.pin(job.Spec.Name, ownImage, model.services[job.key]),
       builtImage,
     );
   }
@@ -188,7 +189,7 @@ async function pinMountedImages(
       if (mount.Type !== "image" || !mount.Source) continue;
       const image = findBuiltImage(mount.Source, built, name, model)
         ? await lookups.pinBuilt(mount.Source)
-        : await choice.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
+        : await choice.pin(Spec.Name, mount.Source, model.services[key]);
       // a tag that was not resolved keeps its digest
       mount.Source =
         paths.mountsOf(key).find(({ Source }) => Source?.startsWith(`${image}@`))?.Source ?? image;

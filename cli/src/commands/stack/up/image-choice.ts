@@ -1,12 +1,14 @@
 // Decides which image a tag means for a deployment: the user's own images follow their tags, and others stay where an update
 // could harm data or cannot be checked. See "When images are built and pulled" in docs/deploy/stacks.md.
 import { isDatabaseImage } from "@creel/shared/databases";
+import { humanDuration } from "@creel/shared/duration";
 import { invalid } from "@creel/shared/errors";
 import { digestOf, isOfficialName, withDefaultTag } from "@creel/shared/image-reference";
 import { dataMounts } from "@creel/shared/mount-kinds";
 import { factsIn } from "@creel/shared/service-facts";
 import { clusterName, imageName } from "../../../compose/convert/names.ts";
 import type { CurrentService } from "../../../compose/existing.ts";
+import { type PullKeys, refreshPeriodOf } from "../../../compose/pull-refresh.ts";
 import { policyOfService, policyOfSpec } from "../../../policy.ts";
 import type { ImageLookups, ImageOptions, ImageResolution } from "../images.ts";
 import type { Inspection } from "./inspect.ts";
@@ -38,7 +40,7 @@ export class ImageChoice {
   }
 
   /** Returns the image reference with its digest; the plain tag if resolution is disabled, or no digest is known. */
-  async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
+  async pin(service: string, image: string, keys: PullKeys = {}): Promise<string> {
     const lookups = this.#lookups;
     const { resolveImage, promotion } = this.#options;
     const tag = withDefaultTag(image);
@@ -52,6 +54,7 @@ export class ImageChoice {
     if (byId) return byId;
     if (resolveImage === "never" || (resolveImage === "changed" && lookups.isDeployed(service, image)))
       return tag;
+    const pullPolicy = await this.#pullPolicyNow(service, tag, keys);
     const policy = lookups.policyOf(pullPolicy);
     const deployed = lookups.deployedImage(service, tag);
     if (deployed && (policy === "missing" || policy === "never"))
@@ -62,7 +65,8 @@ export class ImageChoice {
       throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
     const failure = "error" in found ? found.error : found.unchecked;
     const isTag = digestOf(tag) === undefined;
-    const isYours = policy === "always" || (policy === "default" && isTag && this.#isYours(tag, found));
+    const isYours =
+      policy === "always" || (policy === "default" && isTag && (await this.#isYours(tag, found)));
     if (failure && isYours)
       throw invalid(
         `${service}: cannot pull ${tag}: ${failure}\nTo deploy without pulling it, use --pull missing`,
@@ -76,18 +80,39 @@ export class ImageChoice {
     return tag;
   }
 
+  /**
+   * The `pull_policy` that applies to this deployment. One with a period is `missing` until that has passed since the image was
+   * pulled, and then `always`. The passing of time is no request to update a database, so that gets the default rules.
+   */
+  async #pullPolicyNow(service: string, tag: string, keys: PullKeys): Promise<string | undefined> {
+    const period = refreshPeriodOf(keys);
+    if (period === undefined || (this.#options.pull ?? "policy") !== "policy") return keys.pull_policy;
+    const lookups = this.#lookups;
+    const age = period > 0 ? await lookups.ageOf(lookups.deployedImage(service, tag) ?? tag) : undefined;
+    const left = age === undefined ? 0 : period - age;
+    if (left <= 0)
+      return isDatabaseImage(tag) && this.#servicesWithData(tag).length > 0 ? undefined : "always";
+    this.#note(
+      tag,
+      `Not checking ${tag} for ${humanDuration(left).toLowerCase()}, as its pull_policy says: to check it now, add --pull always`,
+    );
+    return "missing";
+  }
+
   /** Whether the user releases this image. A database moves to another version only for its own sake. */
-  #isYours(tag: string, found: ImageResolution): boolean {
+  async #isYours(tag: string, found: ImageResolution): Promise<boolean> {
     const { name, stack, named = [] } = this.#request;
     const withData = isDatabaseImage(tag) ? this.#servicesWithData(tag) : [];
     const isLocal = "pinned" in found && found.taggedAt > 0 && !found.unchecked;
     if (found.needsLogin || (isLocal && withData.length === 0)) return true;
-    return this.#usersOf(tag).some((key) => {
-      const { build, pull_policy } = stack.model.services[key] ?? {};
-      if (build) return true;
-      const decides = withData.length === 0 || withData.includes(clusterName(name, key));
-      return decides && (named.includes(key) || this.#lookups.policyOf(pull_policy) === "always");
-    });
+    for (const key of this.#usersOf(tag)) {
+      const [service, keys] = [clusterName(name, key), stack.model.services[key] ?? {}];
+      if (keys.build) return true;
+      if (withData.length > 0 && !withData.includes(service)) continue;
+      if (named.includes(key)) return true;
+      if (this.#lookups.policyOf(await this.#pullPolicyNow(service, tag, keys)) === "always") return true;
+    }
+    return false;
   }
 
   /** The image on which a service stays in place of what its tag resolves to; undefined if it follows the tag. */
