@@ -1,6 +1,6 @@
 import { type DistributionProgress, invalid } from "@creel/shared";
 import { type NodeProgress, PushToNodesSchema } from "@creel/shared/api/images";
-import { architectureOf } from "@creel/shared/architecture";
+import { architectureOf, canRun } from "@creel/shared/architecture";
 import { withoutTag } from "@creel/shared/image-reference";
 import type { ApiContext } from "../context.ts";
 import type { RestTable } from "../http/rest-table.ts";
@@ -24,11 +24,15 @@ export function clusterImageHandlers(rest: RestTable, { cluster, engine }: ApiCo
     const view = await cluster.view();
     const image = withoutTag(Name) === Name ? `${Name}:latest` : Name;
     const { digest } = await engine.images.getManifest({ ref: image });
-    const { architecture } = await engine.images.inspect({ ref: image });
+    const { architecture, variant } = await engine.images.inspect({ ref: image });
     const warningFor = (nodeId: string): string | undefined => {
-      const own = architectureOf(view.node(nodeId)?.description?.platform?.architecture ?? "");
-      const fits = own === "" || architecture === "" || own === architectureOf(architecture);
-      return fits ? undefined : `${image} is for ${architecture}, and this node is ${own}`;
+      const node = view.node(nodeId)?.description?.platform;
+      if (!node?.architecture || architecture === "" || canRun(node, { architecture, variant }))
+        return undefined;
+      const own = architectureOf(node.architecture);
+      return own === architectureOf(architecture)
+        ? `${image} is for ${own}/${variant}, and this node is ${own}/${node.variant}`
+        : `${image} is for ${architecture}, and this node is ${own}`;
     };
     const distribution = { image: `${image}@${digest}`, nodeLabels: NodeLabels ?? {} };
     try {

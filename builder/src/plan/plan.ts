@@ -26,7 +26,12 @@ export function planBuild(scope: Scope, selection: Selection, images: KnownImage
 function finish(scope: Scope, image: Image): Image {
   const { labels, platform } = scope.options;
   const config = { ...image.config, Labels: { ...image.config.Labels, ...labels } };
-  return { ...image, config, ...(platform !== "" && { platform: scope.platform }) };
+  // an image on a base for amd64/v2 needs that level, even if the build only names amd64
+  const keepsLevel =
+    scope.platform.variant === "" &&
+    [scope.platform, image.platform].every((each) => each.architecture === "amd64");
+  const variant = keepsLevel ? image.platform.variant : scope.platform.variant;
+  return { ...image, config, ...(platform !== "" && { platform: { ...scope.platform, variant } }) };
 }
 
 /** The paths that the steps read from one origin, so that the client sends only these; empty: everything. */

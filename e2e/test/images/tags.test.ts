@@ -137,6 +137,58 @@ describe("what runs is what the user has named", () => {
     assert.match(pushed, new RegExp(`node3: foreign:1 is for ${other}, and this node is`));
   });
 
+  it("an image for a level of x86-64 runs where the processor has it, and is a base for builds [long]", async function () {
+    if (process.arch !== "x64") this.skip();
+    const image = `${registry.address}/level`;
+    await push("node1", `${image}:plain`, "v2");
+    await cli().ok("rmi", `${image}:plain`);
+    const url = `/distribution/${image}:plain/json`;
+    const { Descriptor } = await fixture.lab.rest("node1").get<{ Descriptor: object }>(url);
+    // no processor has the level 9
+    for (const variant of ["v2", "v9"])
+      registry.putIndex(`level:${variant}`, [
+        { ...Descriptor, platform: { os: "linux", architecture: "amd64", variant } },
+      ]);
+    await create("level", `${image}:v2`);
+    assert.equal(await versionOf("level"), "v2");
+    await cli().ok("build", "-q", "--pull", join(write("Dockerfile", `FROM ${image}:v2\nRUN true`), ".."));
+    const scratch = join(write("Dockerfile", "FROM scratch\nCMD none"), "..");
+    await cli().ok("build", "-q", "--platform", "linux/amd64/v2", "-t", "lower", scratch);
+    await cli().ok(
+      "rm",
+      await cli().ok("create", "--pull", "never", "--platform", "linux/amd64/v3", "lower"),
+    );
+    const { stderr } = await cli().fails("service", "create", "--name", "future", `${image}:v9`);
+    assert.ok(stderr.includes("(unsupported platform on 3 nodes): it needs linux/amd64/v9"), stderr);
+  });
+
+  it("up pulls an image again after pull_refresh_after, but keeps a database [long]", async () => {
+    const [app, db] = [`${registry.address}/fresh:1`, `${registry.address}/postgres:1`];
+    const publish = async (version: string) => {
+      for (const image of [app, db]) {
+        await push("node1", image, version);
+        await cli().ok("rmi", image);
+      }
+    };
+    const up = (period: string, ...names: string[]) => {
+      const keys = { pull_policy: "refresh", pull_refresh_after: period, volumes: ["/data"] };
+      const common = { ...keys, deploy: { update_config: { monitor: "1ms" } } };
+      const services = { app: { image: app, ...common }, db: { image: db, ...common } };
+      const file = write("compose.yaml", JSON.stringify({ name: "fresh", services }));
+      return succeeds("up", "-q", "-f", file, ...names);
+    };
+    const versions = async () => [await versionOf("fresh_app"), await versionOf("fresh_db")];
+    await publish("old");
+    await up("1w");
+    await publish("new");
+    assert.match(await up("1w"), /Not checking \S+fresh:1 for \d days/);
+    assert.deepEqual(await versions(), ["old", "old"]);
+    assert.match(await up("1ms"), /Keeping the current image of \S+postgres:1/);
+    assert.deepEqual(await versions(), ["new", "old"]);
+    await up("1ms", "db");
+    assert.deepEqual(await versions(), ["new", "new"]);
+  });
+
   it("a service that is not restarted runs once, also after a rotation; lists show failures and addresses [long]", async () => {
     const once = 'once: {image: busybox, command: "true", restart: "no", secrets: [key]}';
     const job = 'job: {image: busybox, command: "true", secrets: [key], deploy: {mode: replicated-job}}';

@@ -48,6 +48,15 @@ const constraints = (...all: string[]) => ({ spec: { placement: { constraints: a
 const platform = (architecture: string) => ({
   spec: { placement: { platforms: [{ os: "linux", architecture }] } },
 });
+const level = (has: string | undefined, needs: string, ...named: string[]) => ({
+  node: { platform: { os: "linux", architecture: "x86_64", variant: has } },
+  spec: {
+    placement: {
+      platforms: named.map((architecture) => ({ os: "linux", architecture })),
+      imagePlatforms: [{ os: "linux", architecture: "amd64", variant: needs }],
+    },
+  },
+});
 const dataOn = (id: string) => ({ needs: { data: { ids: new Set([id]), text: "" } } });
 const failedDisk = {
   spec: { container: { mounts: [{ type: "bind", source: "/srv/data", target: "/data" }] } },
@@ -83,6 +92,15 @@ const TABLE: [string, Scene, string?][] = [
   ["is given an invalid constraint", constraints("nonsense"), "constraint"],
   ["has its platform", platform("amd64")],
   ["has another platform", platform("arm64"), "platform"],
+  ["has the processor level of its image", level("v2", "v2")],
+  ["has a higher processor level", level("v3", "v2")],
+  ["has a lower processor level", level("v2", "v3"), "platform"],
+  [
+    "has a lower processor level, and the architecture that is named",
+    level("v2", "v3", "x86_64"),
+    "platform",
+  ],
+  ["reports no processor level", level(undefined, "v3")],
   ["has its data", dataOn("n1")],
   ["does not have its data", dataOn("n2"), "volume"],
   ["has a failed disk under its mount", failedDisk, "disk"],

@@ -14,5 +14,5 @@ mod thread;
 pub use blob_locations::BlobLocations;
 pub use error::{Error, Result};
 pub use progress::{Line, Progress};
-pub use pull::{PullRequest, Pulled, Puller};
+pub use pull::{PullRequest, Pulled, Puller, Wanted};
 pub use push::{PushRequest, Pushed, Pusher};

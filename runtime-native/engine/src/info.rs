@@ -55,6 +55,7 @@ pub fn info(engine: &Engine) -> InfoReply {
         operating_system: operating_system(),
         os_type: "linux".into(),
         architecture: text(uname.machine()),
+        variant: cfg!(target_arch = "x86_64").then(|| format!("v{}", creel_image::host_amd64_level())),
         security_options,
         runtimes: engine.config.runtimes.names(),
         data_root: engine.config.data_root.to_string_lossy().into_owned(),

@@ -42,7 +42,7 @@ pub use image::Image;
 pub use import::ImportOptions;
 pub use lease::Lease;
 pub use list::{HistoryLine, ImageDetail, ImageFilter, ImageSummary};
-pub use load::host_architecture;
+pub use load::{host_amd64_level, host_architecture};
 pub use manifest::Manifest;
 pub use metadata::{Descriptor, ImageRecord, Step, StoredManifest};
 pub use policy::Policy;

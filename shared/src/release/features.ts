@@ -76,6 +76,9 @@ export const KEPT_VALUES: Feature = { what: "keeping today's values in a rollbac
 /** `Deploy.canary_percent`. An older leader would deploy to all visitors, and older proxies would ignore the share. */
 export const CANARIES: Feature = { what: "a canary release", level: 7 };
 
+/** `Platform.variant` of a service's image, which older managers would drop. */
+export const PROCESSOR_LEVELS: Feature = { what: "placing tasks by the level of a processor", level: 7 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

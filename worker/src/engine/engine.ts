@@ -92,7 +92,7 @@ export function workerEngine(
       const clusterPlugins = (await facts.clusterPlugins?.()) ?? [];
       const description = NodeDescription.fromPartial({
         hostname: facts.hostname(),
-        platform: { os: info.osType || "linux", architecture: info.architecture },
+        platform: { os: info.osType || "linux", architecture: info.architecture, variant: info.variant },
         resources: {
           nanoCpus: info.cpus * 1e9,
           memoryBytes: info.memoryBytes,

@@ -1,14 +1,24 @@
-import { architectureOf } from "@creel/shared/architecture";
+import { architectureOf, canRun } from "@creel/shared/architecture";
 import type { Platform, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 
-/** The platforms that the user has named, otherwise those of the image. */
+/** The platforms that the user has named, otherwise those of the image. Only the image has processor levels. */
 export function platformsOf({ placement }: TaskSpec): Platform[] {
-  return (placement?.platforms.length ? placement.platforms : placement?.imagePlatforms) ?? [];
+  const { platforms = [], imagePlatforms = [] } = placement ?? {};
+  if (platforms.length === 0) return imagePlatforms;
+  return platforms.flatMap((named) => {
+    const same = imagePlatforms.filter(
+      ({ architecture }) => architectureOf(architecture) === architectureOf(named.architecture),
+    );
+    return same.some(({ variant }) => variant) ? same.map(({ variant }) => ({ ...named, variant })) : [named];
+  });
 }
 
-/** Such as `linux/amd64 or linux/arm64`. */
+/** Such as `linux/amd64/v2 or linux/arm64`. */
 export function platformsText(platforms: Platform[]): string {
-  const names = platforms.map(({ os, architecture }) => `${os}/${architectureOf(architecture) || "*"}`);
+  const names = platforms.map(
+    ({ os, architecture, variant }) =>
+      `${os}/${architectureOf(architecture) || "*"}${variant ? `/${variant}` : ""}`,
+  );
   return [...new Set(names)].join(" or ");
 }
 
@@ -18,6 +28,6 @@ export function fitsPlatform(platforms: Platform[], node: Platform | undefined):
   return platforms.some(
     (p) =>
       (p.os === "" || p.os.toLowerCase() === node?.os.toLowerCase()) &&
-      (p.architecture === "" || architectureOf(p.architecture) === architectureOf(node?.architecture ?? "")),
+      (p.architecture === "" || (node !== undefined && canRun(node, p))),
   );
 }

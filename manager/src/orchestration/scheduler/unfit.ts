@@ -31,6 +31,8 @@ export function unfitOf(view: StoreView, service: Service): Unfit | undefined {
   const present = matching.flatMap(({ description }) => description?.platform ?? []);
   if (present.length < matching.length || present.some((each) => fitsPlatform(needed, each)))
     return undefined;
-  const text = `no node fits: it needs ${platformsText(needed)}, and its nodes are ${platformsText(present)}`;
+  const needsLevel = needed.some(({ variant }) => variant);
+  const shown = needsLevel ? present : present.map(({ os, architecture }) => ({ os, architecture }));
+  const text = `no node fits: it needs ${platformsText(needed)}, and its nodes are ${platformsText(shown)}`;
   return { isPlatformMismatch: true, text };
 }

@@ -26,7 +26,7 @@ use crate::progress::Progress;
 use crate::registry::{Registry, RegistryAuth, Repository};
 use cancellation::Cancellation;
 use locks::Locks;
-use platform::Wanted;
+pub use platform::Wanted;
 use source::Source;
 
 /// The default number of concurrent downloads.

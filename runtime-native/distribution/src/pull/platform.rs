@@ -1,19 +1,28 @@
 //! Selects the manifest of an index for a platform.
 
-use creel_image::host_architecture;
+use creel_image::{host_amd64_level, host_architecture};
 
 use crate::error::{Error, Result};
 use crate::registry::{IndexEntry, Platform};
 
 /// A platform and others that it can run, best first.
 #[derive(Debug)]
-pub(crate) struct Wanted {
+pub struct Wanted {
     list: Vec<Platform>,
 }
 
 impl Wanted {
+    /// What this machine can run, from the highest level of its processor down.
+    pub fn host() -> Self {
+        Self::machine("linux", host_architecture(), host_amd64_level())
+    }
+
     /// Parses `os/arch[/variant]`, `os` or `arch`; empty means this machine.
     pub(crate) fn parse(text: &str) -> Result<Self> {
+        Self::parse_on(text, host_architecture(), host_amd64_level())
+    }
+
+    fn parse_on(text: &str, host: &str, amd64_level: u32) -> Result<Self> {
         let bad = || {
             Error::invalid(format!(
                 "\"{text}\" is an invalid platform: use os/architecture, such as linux/arm64"
@@ -32,16 +41,32 @@ impl Wanted {
         if !parts.iter().all(valid) {
             return Err(bad());
         }
-        let host = host_architecture();
-        let (os, architecture, variant) = match parts[..] {
-            [] => ("linux", host, ""),
-            ["linux" | "windows" | "darwin" | "freebsd"] => (parts[0], host, ""),
-            [architecture] => ("linux", architecture, ""),
-            [os, architecture] => (os, architecture, ""),
-            [os, architecture, variant] => (os, architecture, variant),
+        Ok(match parts[..] {
+            [] => Self::machine("linux", host, amd64_level),
+            [os @ ("linux" | "windows" | "darwin" | "freebsd")] => Self::machine(os, host, amd64_level),
+            [architecture] => Self::any_level("linux", architecture, amd64_level),
+            [os, architecture] => Self::any_level(os, architecture, amd64_level),
+            [os, architecture, variant] => Self::new(os, architecture, variant),
             _ => return Err(bad()),
-        };
-        Ok(Self::new(os, architecture, variant))
+        })
+    }
+
+    fn machine(os: &str, architecture: &str, amd64_level: u32) -> Self {
+        match architecture {
+            "amd64" => Self::new(os, architecture, &format!("v{amd64_level}")),
+            _ => Self::new(os, architecture, ""),
+        }
+    }
+
+    /// For a platform without a level, as builds name it: the lowest one, which the most nodes can run, up to this
+    /// machine's.
+    fn any_level(os: &str, architecture: &str, amd64_level: u32) -> Self {
+        let mut wanted = Self::new(os, architecture, "");
+        if wanted.list[0].architecture == "amd64" {
+            let higher = (2..=amd64_level).map(|level| normal(os, "amd64", &format!("v{level}")));
+            wanted.list.splice(1..1, higher);
+        }
+        wanted
     }
 
     fn new(os: &str, architecture: &str, variant: &str) -> Self {
@@ -85,23 +110,32 @@ impl Wanted {
         })
     }
 
-    /// The best match in an index. An entry without a platform is only used if it is the only one.
-    pub(crate) fn choose<'a>(&self, entries: &'a [IndexEntry]) -> Result<&'a IndexEntry> {
-        let ranked = entries.iter().filter_map(|entry| {
-            let rank = match &entry.platform {
-                Some(platform) => self.rank(platform),
-                None => (entries.len() == 1).then_some(usize::MAX),
-            };
-            rank.map(|rank| (rank, entry))
-        });
+    /// The best match in an index, and then the other matches of its architecture. An entry without a platform is only
+    /// used if it is the only one.
+    pub fn choices<'a>(&self, entries: &'a [IndexEntry]) -> Vec<&'a IndexEntry> {
+        let rank = |entry: &IndexEntry| match &entry.platform {
+            Some(platform) => self.rank(platform),
+            None => (entries.len() == 1).then_some(0),
+        };
+        let mut ranked: Vec<_> = entries
+            .iter()
+            .filter_map(|entry| Some((rank(entry)?, entry)))
+            .collect();
+        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.dedup_by_key(|(rank, _)| *rank);
+        let architecture = |rank: usize| &self.list[rank].architecture;
         ranked
-            .min_by_key(|(rank, _)| *rank)
-            .map(|(_, entry)| entry)
-            .ok_or_else(|| {
-                Error::not_found(format!(
-                    "no matching manifest for {self} in the manifest list entries"
-                ))
-            })
+            .iter()
+            .filter(|(rank, _)| architecture(*rank) == architecture(ranked[0].0))
+            .map(|(_, entry)| *entry)
+            .collect()
+    }
+
+    /// The error for an index without a match.
+    pub(crate) fn no_match(&self) -> Error {
+        Error::not_found(format!(
+            "no matching manifest for {self} in the manifest list entries"
+        ))
     }
 }
 
@@ -202,7 +236,7 @@ mod tests {
             ("linux/s390x", &["linux/amd64", "linux/s390x"], "linux/s390x"),
         ] {
             let entries = index(there);
-            let found = Wanted::parse(wanted).unwrap().choose(&entries).unwrap();
+            let found = Wanted::parse(wanted).unwrap().choices(&entries)[0];
             assert_eq!(
                 found.descriptor.digest,
                 Digest::of(chosen.as_bytes()),
@@ -212,11 +246,49 @@ mod tests {
     }
 
     #[test]
+    fn levels_follow_the_processor() {
+        let all = [
+            "linux/386",
+            "linux/amd64/v4",
+            "linux/amd64",
+            "linux/amd64/v3",
+            "linux/amd64/v2",
+        ];
+        let [old, v4, v1, v3, v2] = all;
+        for (wanted, level, there, chosen) in [
+            ("", 3, &all[..], &[v3, v2, v1][..]),
+            ("linux", 2, &all, &[v2, v1]),
+            ("", 1, &all, &[v1]),
+            ("", 1, &[v2], &[]),
+            ("", 3, &[v4, old], &[old]),
+            ("linux/amd64", 3, &all, &[v1, v2, v3]),
+            ("linux/amd64", 3, &[old, v2], &[v2]),
+            ("linux/amd64", 1, &[v2], &[]),
+            ("linux/amd64/v1", 3, &[v2], &[]),
+            ("linux/amd64/v4", 1, &[v4], &[v4]),
+        ] {
+            let entries = index(there);
+            let found = Wanted::parse_on(wanted, "amd64", level)
+                .unwrap()
+                .choices(&entries);
+            let found: Vec<_> = found
+                .iter()
+                .map(|entry| entry.descriptor.digest.clone())
+                .collect();
+            let chosen: Vec<_> = chosen.iter().map(|name| Digest::of(name.as_bytes())).collect();
+            assert_eq!(found, chosen, "{wanted:?} on level {level}, of {there:?}");
+        }
+    }
+
+    #[test]
     fn unmatched_and_malformed_platforms_are_rejected() {
-        let error = Wanted::parse("linux/amd64")
-            .unwrap()
-            .choose(&index(&["windows/amd64", "linux/arm64"]))
-            .unwrap_err();
+        let wanted = Wanted::parse("linux/amd64").unwrap();
+        assert!(
+            wanted
+                .choices(&index(&["windows/amd64", "linux/arm64"]))
+                .is_empty()
+        );
+        let error = wanted.no_match();
         assert_eq!(
             error.to_string(),
             "no matching manifest for linux/amd64 in the manifest list entries"

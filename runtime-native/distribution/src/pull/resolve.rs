@@ -6,7 +6,7 @@ use creel_storage::Digest;
 use super::PullContext;
 use super::platform::Wanted;
 use crate::error::{Error, Result};
-use crate::registry::{Document, ImageManifest, Manifest};
+use crate::registry::{Document, ImageManifest, IndexEntry, Manifest};
 
 /// The maximum depth of nested indexes.
 const MAX_INDEXES: usize = 4;
@@ -59,13 +59,24 @@ pub(crate) async fn select_platform(context: &PullContext, top: Manifest, wanted
         if indexes.len() == MAX_INDEXES {
             return Err(Error::damaged("the image's indexes are nested too deeply"));
         }
-        let next = &wanted.choose(&entries)?.descriptor;
-        let next = context
-            .source
-            .manifest(&context.store, &next.digest, &next.media_type)
-            .await?;
+        let next = first_available(context, wanted, &entries).await?;
         indexes.push(std::mem::replace(&mut manifest, next));
     }
+}
+
+/// The best manifest that can be had. Without the registry, there are only the levels that other nodes have pulled.
+async fn first_available(context: &PullContext, wanted: &Wanted, entries: &[IndexEntry]) -> Result<Manifest> {
+    let mut failed = None;
+    for IndexEntry { descriptor, .. } in wanted.choices(entries) {
+        let found = context
+            .source
+            .manifest(&context.store, &descriptor.digest, &descriptor.media_type);
+        match found.await {
+            Ok(manifest) => return Ok(manifest),
+            Err(error) => failed = failed.or(Some(error)),
+        }
+    }
+    Err(failed.unwrap_or_else(|| wanted.no_match()))
 }
 
 /// Reads the configuration and rejects an unusable image before its layers are downloaded.

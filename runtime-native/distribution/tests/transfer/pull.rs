@@ -334,3 +334,49 @@ async fn a_layer_that_is_unpacked_already_is_complete_only_after_its_download() 
     let states = states(&lines, blob.short());
     assert_eq!(states[states.len() - 2..], ["Download complete", "Pull complete"]);
 }
+
+/// Needs a processor from 2009 or later.
+#[cfg(target_arch = "x86_64")]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_highest_available_level_of_the_processor_is_pulled() {
+    let registry = DockerRegistry::start();
+    let repository = registry.repository("app");
+    let mut entries = Vec::new();
+    for level in ["v1", "v2", "v9"] {
+        let image = TestImage::new(vec![tar(&[("level", level.as_bytes())])]);
+        let link = image.upload(&repository, "").await;
+        entries.push(
+            json!({"mediaType": link.media_type, "digest": link.digest, "size": link.size,
+                            "platform": {"os": "linux", "architecture": "amd64", "variant": level}}),
+        );
+    }
+    for (tag, entries) in [("all", &entries[..]), ("new", &entries[1..])] {
+        let index = json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": entries});
+        put(&repository, tag, INDEX, index).await;
+    }
+    // Like a node with an older processor, it has only the first level.
+    let second = entries[1]["digest"].as_str().unwrap().to_owned();
+    let partial = proxy(&registry.host, move |request, _| {
+        match request.target.ends_with(&second) {
+            true => Fault::Answer("404 Not Found", String::new(), Vec::new()),
+            false => Fault::None,
+        }
+    });
+    for (host, tag, platform, level) in [
+        (&registry.host, "all", "", "v2"),
+        (&registry.host, "new", "", "v2"),
+        (&registry.host, "all", "linux/amd64", "v1"),
+        (&registry.host, "new", "linux/amd64", "v2"),
+        (&partial.host, "all", "", "v1"),
+    ] {
+        let (node, name) = (Node::new(), format!("{host}/app:{tag}"));
+        let mut asked = request(&name);
+        asked.platform = platform.into();
+        node.pull_as(asked).await.0.unwrap();
+        assert_eq!(
+            node.read(&name, "level").as_deref(),
+            Some(level),
+            "{name} {platform}"
+        );
+    }
+}

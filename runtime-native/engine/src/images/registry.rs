@@ -4,11 +4,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use creel_distribution::Error;
 use creel_distribution::registry::{
     self, Document, DocumentCache, ErrorKind, IndexEntry, Registry, RegistryError, Repository,
 };
-use creel_image::{ImageConfig, Reference, host_architecture};
+use creel_distribution::{Error, Wanted};
+use creel_image::{ImageConfig, Reference};
 
 use super::image_error;
 use crate::clock::parse_rfc3339;
@@ -119,11 +119,8 @@ impl Images {
             Document::Index(entries) => {
                 let is_linux = |entry: &&IndexEntry| entry.platform.as_ref().is_some_and(|p| p.os == "linux");
                 // a mirror may hold only the images that its clients run
-                let is_foreign = |entry: &&IndexEntry| {
-                    let platform = entry.platform.as_ref();
-                    platform.is_none_or(|p| p.architecture != host_architecture())
-                };
-                let preferred = entries.iter().filter(is_linux).min_by_key(is_foreign);
+                let own = Wanted::host().choices(&entries).first().copied();
+                let preferred = own.or_else(|| entries.iter().find(is_linux));
                 let config = match preferred.filter(|_| request.with_config) {
                     Some(entry) => config_of_entry(documents, &repository, entry).await?,
                     None => None,

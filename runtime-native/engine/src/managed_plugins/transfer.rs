@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::sync::Arc;
 
-use creel_distribution::Line;
-use creel_distribution::registry::{Document, ImageManifest, IndexEntry, Manifest, Repository, Uploaded};
+use creel_distribution::registry::{Document, ImageManifest, Manifest, Repository, Uploaded};
+use creel_distribution::{Line, Wanted};
 use creel_image::{Descriptor, Reference, host_architecture};
 use creel_storage::Digest;
 
@@ -143,19 +143,13 @@ impl Remote {
     async fn fetch(repository: Repository, version: &str) -> Result<Self> {
         let mut manifest = repository.manifest(version).await.map_err(failed)?;
         if let Document::Index(entries) = manifest.read_plugin().map_err(registry_error)? {
-            let fits = |entry: &&IndexEntry| {
-                entry
-                    .platform
-                    .as_ref()
-                    .is_none_or(|p| p.os == "linux" && p.architecture == host_architecture())
-            };
             let lacking = || {
                 EngineError::new(
                     ErrorCode::UnsupportedImage,
                     format!("the plugin is not for linux/{}", host_architecture()),
                 )
             };
-            let entry = entries.iter().find(fits).ok_or_else(lacking)?;
+            let entry = *Wanted::host().choices(&entries).first().ok_or_else(lacking)?;
             manifest = repository
                 .manifest(entry.descriptor.digest.as_str())
                 .await

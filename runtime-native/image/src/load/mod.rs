@@ -20,7 +20,7 @@ use crate::progress::Progress;
 use crate::reference::Reference;
 use crate::store::ImageStore;
 use archive::Archive;
-pub use platform::host_architecture;
+pub use platform::{host_amd64_level, host_architecture};
 
 impl ImageStore {
     /// Loads all images of an archive, or none: after an error everything it added is deleted.

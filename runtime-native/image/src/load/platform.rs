@@ -25,6 +25,26 @@ pub fn host_architecture() -> &'static str {
     }
 }
 
+/// The highest x86-64 microarchitecture level that this processor supports, from 1 to 4.
+#[cfg(target_arch = "x86_64")]
+pub fn host_amd64_level() -> u32 {
+    macro_rules! has {
+        ($($feature:tt)*) => { $(std::arch::is_x86_feature_detected!($feature))&&* };
+    }
+    let levels = [
+        has!("cmpxchg16b" "popcnt" "sse3" "sse4.1" "sse4.2" "ssse3"),
+        has!("avx" "avx2" "bmi1" "bmi2" "f16c" "fma" "lzcnt" "movbe" "xsave"),
+        has!("avx512f" "avx512bw" "avx512cd" "avx512dq" "avx512vl"),
+    ];
+    1 + levels.into_iter().take_while(|has| *has).count() as u32
+}
+
+/// Other processors run amd64 images by emulation, for which only the first level is certain.
+#[cfg(not(target_arch = "x86_64"))]
+pub fn host_amd64_level() -> u32 {
+    1
+}
+
 /// How well a platform matches this machine; zero means not at all.
 pub(super) fn score(platform: Option<&Platform>) -> u32 {
     let Some(platform) = platform else { return 1 };
@@ -37,6 +57,9 @@ pub(super) fn score(platform: Option<&Platform>) -> u32 {
         return match (host, variant) {
             ("amd64", "" | "v1") | ("arm64", "" | "v8") | ("arm", "v7") => 10,
             (_, "") => 9,
+            ("amd64", _) => (2..=host_amd64_level())
+                .find(|level| variant == format!("v{level}"))
+                .map_or(3, |level| 10 + level),
             // This machine may lack the instructions of a newer architecture level.
             _ => 3,
         };
