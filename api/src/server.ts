@@ -8,7 +8,6 @@ import { registerHandlers } from "./handlers/mod.ts";
 import { answerClientError } from "./http/client-error.ts";
 import { FASTIFY_OPTIONS } from "./http/fastify-options.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
-import { adaptOldVersions } from "./http/old-versions.ts";
 import { lingerOnClose } from "./http/request-body.ts";
 import {
   errorText,
@@ -24,6 +23,7 @@ import { serveRest } from "./http/serve-rest.ts";
 import { PendingResponses } from "./http/shutdown.ts";
 import { Upgrades } from "./http/upgrade.ts";
 import { checkVersion, versionOf } from "./http/version.ts";
+import { adaptVersions } from "./versions/adapt-versions.ts";
 
 const HEADERS_TIMEOUT_MS = 15_000;
 /**
@@ -66,7 +66,7 @@ export async function createApi(context: ApiContext): Promise<Api> {
   plainJsonType(app);
   addErrorHandlers(app, context);
   addRequestLog(app, context);
-  adaptOldVersions(app);
+  adaptVersions(app);
   const table = new RestTable();
   registerHandlers(table, context);
   const identifiers = new WeakMap<IncomingMessage, Identify>();

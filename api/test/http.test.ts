@@ -18,7 +18,7 @@ describe("the HTTP API", () => {
     for (const method of ["GET", "HEAD"]) {
       const { status, headers } = await api.call(method, "/_ping");
       assert.equal(status, 200);
-      assert.equal(headers["api-version"], "1.51");
+      assert.equal(headers["api-version"], "1.53");
       assert.equal(headers.ostype, "linux");
       assert.equal(headers["docker-experimental"], "false");
       assert.equal(headers.swarm, "inactive");

@@ -55,7 +55,7 @@ describe("invalid requests", () => {
   it("an unsupported API version is refused", async () => {
     assert.deepEqual(await call("GET", "/v1.99/info"), {
       status: 400,
-      message: "client version 1.99 is too new. Maximum supported API version is 1.51",
+      message: "client version 1.99 is too new. Maximum supported API version is 1.53",
     });
     const old = await call("GET", "/v1.10/info");
     assert.equal(old.status, 400);

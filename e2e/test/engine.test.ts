@@ -22,7 +22,7 @@ describe("one node as a container engine", () => {
       ApiVersion: string;
       MinAPIVersion: string;
     };
-    assert.equal(version.ApiVersion, "1.51");
+    assert.equal(version.ApiVersion, "1.53");
     assert.equal(version.MinAPIVersion, "1.24");
     const info = JSON.parse(await cli.ok("info", "--format", "{{json .}}")) as Record<string, unknown>;
     assert.equal(info.Driver, "overlay2");
@@ -31,6 +31,7 @@ describe("one node as a container engine", () => {
     for (const [version, status] of [
       ["1.24", 200],
       ["1.51", 200],
+      ["1.53", 200],
       ["1.23", 400],
       ["1.99", 400],
     ] as const) {

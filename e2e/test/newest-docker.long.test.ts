@@ -78,6 +78,43 @@ describe("the newest docker, buildx and compose", function () {
     await cli.ok("service", "rm", "web");
   });
 
+  it("negotiate API 1.53, and get its fields", async () => {
+    assert.equal(await cli.ok("version", "-f", "{{.Client.APIVersion}}"), "1.53");
+    await cli.ok("network", "create", "-d", "overlay", "--subnet", "10.77.0.0/24", "counted");
+    const limits = ["--limit-memory", "64m", "--memory-swap", "16777216", "--memory-swappiness", "10"];
+    const options = ["--no-resolve-image", "--init", "--network", "counted", "--update-monitor", "1s"];
+    await cli.ok(
+      "service",
+      "create",
+      "-q",
+      "--name",
+      "swap",
+      ...options,
+      ...limits,
+      "busybox",
+      "sleep",
+      "1000",
+    );
+    const container = () => cli.ok("ps", "-q", "-f", "name=swap");
+    const first = await container();
+    const swap = async () =>
+      Number(await cli.ok("inspect", "-f", "{{.HostConfig.MemorySwap}}", await container()));
+    assert.equal(await swap(), 80 << 20);
+    await cli.ok("service", "update", "-q", "--label-add", "a=b", "swap");
+    assert.equal(await container(), first);
+    const subnets = await cli.ok("network", "inspect", "-f", "{{json .Status.IPAM.Subnets}}", "counted");
+    const { IPsInUse, DynamicIPsAvailable } = JSON.parse(subnets)["10.77.0.0/24"];
+    // the network, its gateway and its broadcast address, the service, and the task
+    assert.ok(IPsInUse >= 5 && IPsInUse + DynamicIPsAvailable === 256, subnets);
+    await cli.ok("service", "update", "-q", "--limit-memory", "128m", "swap");
+    assert.equal(await swap(), 144 << 20);
+    assert.match(await cli.ok("system", "df"), /Images +[1-9]\d* +1 +[1-9].*\nContainers +[1-9]/);
+    assert.match(await cli.ok("system", "df", "-v"), /busybox +latest[\s\S]*swap\.1/);
+    assert.match(await cli.ok("stats", "--no-stream", await container()), /\/ 128MiB/);
+    assert.match(await cli.ok("events", "--since", "1", "--until", "0s"), /container start .*name=swap\.1/);
+    await cli.ok("service", "rm", "swap");
+  });
+
   it("compose names interfaces and mounts images", async () => {
     builds.write("compose.yaml", COMPOSE_FILE);
     const compose = (...args: string[]) =>

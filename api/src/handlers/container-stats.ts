@@ -4,6 +4,7 @@ import type { ApiContext } from "../context.ts";
 import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
+import { hasVersion } from "../http/version.ts";
 import { toStats } from "../map/stats.ts";
 import { resolveComposeName } from "../stacks/compose-names.ts";
 
@@ -22,16 +23,20 @@ export function containerStatsHandlers(rest: RestTable, context: ApiContext): vo
       const pause = () => sleep(context.clock, INTERVAL_MS, signal);
       const first = await containers.stats({ id: await resolveComposeName(context, request.params.id) });
       const { id } = first;
+      const show = (now: ContainerStats, before?: ContainerStats) => ({
+        ...toStats(now, before),
+        ...(hasVersion(request, "1.52") && { os_type: "linux" }),
+      });
       if (text(query, "stream") !== "" && !flag(query, "stream")) {
-        if (flag(query, "one-shot") || !first.running) return toStats(first, undefined);
+        if (flag(query, "one-shot") || !first.running) return show(first);
         await pause();
-        return toStats(await containers.stats({ id }), first);
+        return show(await containers.stats({ id }), first);
       }
       const raw = openStream(reply, "application/json");
       let before: ContainerStats | undefined;
       let now = first;
       try {
-        while (!signal.aborted && (await writeLine(raw, toStats(now, before)))) {
+        while (!signal.aborted && (await writeLine(raw, show(now, before)))) {
           await pause();
           [before, now] = [now, await containers.stats({ id })];
         }

@@ -1,4 +1,4 @@
-import { CreelError, invalid, isCreelError } from "@creel/shared";
+import { append, CreelError, invalid, isCreelError } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -11,12 +11,12 @@ import { flag, integer, type Query, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { MULTIPLEXED_STREAM, RAW_STREAM, sendStream } from "../http/stream.ts";
 import { isLater } from "../http/time.ts";
-import { isBefore, versionOf } from "../http/version.ts";
+import { hasVersion, isBefore, versionOf } from "../http/version.ts";
 import { checkImagePlatform } from "../images/image-platform.ts";
 import { CONTAINER_FILTERS, containerPredicate, wantsAll } from "../map/container-filter.ts";
-import { toInspect, toListEntry } from "../map/container-json.ts";
+import { toHealthSummary, toInspect, toListEntry } from "../map/container-json.ts";
 import { toContainerSpec } from "../map/container-spec.ts";
-import { createWarnings } from "../map/container-warnings.ts";
+import { createWarnings, emptyBindingWarnings } from "../map/container-warnings.ts";
 import { requestedDevices } from "../map/device-requests.ts";
 import { logsRequest } from "../map/logs.ts";
 import { PRUNE_FILTERS, prunePredicate } from "../map/prune-filter.ts";
@@ -51,7 +51,12 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     const now = context.clock.now();
     const shown = found.slice(0, limit > 0 ? limit : undefined);
     const sizes = flag(query, "size") ? await Promise.all(shown.map(sizeOf)) : [];
-    return shown.map((container, i) => ({ ...toListEntry(container, now), ...sizes[i] }));
+    const hasHealth = hasVersion(request, "1.52");
+    return shown.map((container, i) => ({
+      ...toListEntry(container, now),
+      ...(hasHealth && { Health: toHealthSummary(container) }),
+      ...sizes[i],
+    }));
   });
 
   rest.add("POST /containers/create", "admin:container", async (request, reply) => {
@@ -63,7 +68,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
       const { cdi } = await context.engine.engine.info({});
       spec.cdi = { devices: requestedDevices(requests, cdi?.devices ?? []) };
     }
-    await checkImagePlatform(context, spec.image, text(request.query, "platform"));
+    await checkImagePlatform(context, spec.image, text(request.query, "platform"), { orLower: true });
     const name = text(request.query, "name").replace(/^\//, "");
     const { id, warnings } = await withNetworkAttachments(context, spec.networks, async (ofNetworks) => {
       const created = await containers.create({ name, spec });
@@ -78,6 +83,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
       throw CreelError.withText("invalid_parameter", error.message);
     });
     const Warnings = [...createWarnings(body), ...limitWarnings(body.HostConfig ?? {}), ...warnings];
+    if (hasVersion(request, "1.52")) append(Warnings, emptyBindingWarnings(body));
     reply.code(201);
     return { Id: id, Warnings };
   });

@@ -1,9 +1,12 @@
 import { invalid, unless } from "@creel/shared";
+import type { DiskUsage } from "@creel/shared/api/system";
 import type { ApiContext } from "../context.ts";
-import { flag, texts } from "../http/query.ts";
+import { flag, type Query, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
+import { hasVersion } from "../http/version.ts";
 import { toBuildCacheEntry } from "../map/build-cache.ts";
 import { toListEntry } from "../map/container-json.ts";
+import { toUsageByType } from "../map/disk-usage.ts";
 import { toImageListEntry } from "../map/image.ts";
 import { neededVolumes, refCountOf, toVolume } from "./volumes.ts";
 
@@ -29,7 +32,7 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
     ]);
     const needed = neededVolumes(context);
     const now = context.clock.now();
-    return {
+    const usage: DiskUsage = {
       LayersSize: images?.diskSize ?? 0,
       // as Docker's client computes it: LayersSize without the unshared size (Size - SharedSize) of images in use
       ImagesReclaimable: images?.reclaimableSize,
@@ -59,6 +62,11 @@ export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
       BuildCache: builds?.records.map(toBuildCacheEntry) ?? null,
       OwnFiles: flag(request.query, "ownFiles") ? await context.measureOwnFiles?.() : undefined,
     };
+    if (!hasVersion(request, "1.52")) return usage;
+    // like dockerd, keeps the lists for clients that choose the newest version without knowing it
+    const isVerbose = flag(request.query as Query, "verbose");
+    const byType = toUsageByType(usage, isVerbose);
+    return (isVerbose ? { ...byType, OwnFiles: usage.OwnFiles } : { ...usage, ...byType }) as DiskUsage;
   });
 }
 

@@ -1,14 +1,15 @@
 import { invalid } from "@creel/shared";
 import { ListImagesRequest, type Progress } from "@creel/shared/gen/engine/v1/engine.ts";
 import { repositoryOf, splitReference, withoutTag } from "@creel/shared/image-reference";
-import type { FastifyReply } from "fastify";
+import type { FastifyReply, FastifyRequest } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
 import { download } from "../http/download.ts";
 import { sendProgress } from "../http/progress.ts";
-import { flag, text, texts } from "../http/query.ts";
+import { flag, type Query, text, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
+import { hasVersion } from "../http/version.ts";
 import { checkImagePlatform, checkNodePlatform } from "../images/image-platform.ts";
 import { importedConfig } from "../map/new-image-config.ts";
 import { toImportMessages, toProgressMessages } from "../map/progress.ts";
@@ -20,7 +21,7 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
 
   rest.add("POST /images/load", { access: "deploy:image", streamsBody: true }, async (request, reply) => {
     const quiet = flag(request.query, "quiet");
-    await checkNodePlatform(context, text(request.query, "platform"));
+    for (const platform of archivePlatforms(request)) await checkNodePlatform(context, platform);
     const signal = disconnectSignal(reply.raw);
     await sendProgress(
       toProgressMessages(
@@ -54,9 +55,17 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
 
   rest.add("GET /images/get", "admin:image", async (request, reply) => {
     const names = texts(request.query, "names").flatMap((name) => name.split(","));
-    for (const name of names) await checkImagePlatform(context, name, text(request.query, "platform"));
+    for (const name of names)
+      for (const platform of archivePlatforms(request)) await checkImagePlatform(context, name, platform);
     await saveImages(context, names, reply);
   });
+}
+
+/** The platforms to save or load. Before API 1.52, a request has one. */
+export function archivePlatforms(
+  request: Pick<FastifyRequest, "raw"> & { query: Query<"platform"> },
+): string[] {
+  return texts(request.query, "platform").slice(hasVersion(request, "1.52") ? 0 : -1);
 }
 
 /** Marks loaded tags as user-owned, even if `creel up` had built the same image. */

@@ -10,7 +10,7 @@ import { toImageFilter } from "../map/engine-filters.ts";
 import { toHistory, toImageInspect, toImageListEntry } from "../map/image.ts";
 import { untilNanos } from "../map/prune-filter.ts";
 import { bodyOf } from "../schema/body.ts";
-import { saveImages } from "./image-archives.ts";
+import { archivePlatforms, saveImages } from "./image-archives.ts";
 import { pushImage } from "./pull-push.ts";
 
 const LIST_FILTERS = ["before", "dangling", "label", "reference", "since", "until"];
@@ -76,9 +76,10 @@ export function imageHandlers(rest: RestTable, context: ApiContext): void {
     toHistory(await inspect(params.name, query)),
   );
 
-  rest.add("GET /images/*name/get", "admin:image", async ({ params, query }, reply) => {
-    await checkImagePlatform(context, params.name, text(query, "platform"));
-    await saveImages(context, [params.name], reply);
+  rest.add("GET /images/*name/get", "admin:image", async (request, reply) => {
+    const { name } = request.params;
+    for (const platform of archivePlatforms(request)) await checkImagePlatform(context, name, platform);
+    await saveImages(context, [name], reply);
   });
 
   rest.add("POST /images/*name/push", "deploy:image", (request, reply) =>

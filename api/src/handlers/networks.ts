@@ -13,10 +13,12 @@ import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
+import { hasVersion } from "../http/version.ts";
 import { endpointWarnings } from "../map/container-warnings.ts";
 import { findOne } from "../map/find.ts";
 import { fromLocalCreate, fromOverlayCreate, toLocal, toOverlay } from "../map/network.ts";
 import { toNetworkServices } from "../map/network-services.ts";
+import { toNetworkStatus } from "../map/network-status.ts";
 import { networkWarnings } from "../map/network-warnings.ts";
 import { PRUNE_FILTERS, prunePredicate } from "../map/prune-filter.ts";
 import { retryWhileAttached, withNetworkAttachments } from "../networks/network-attachments.ts";
@@ -159,8 +161,17 @@ export function networkHandlers(rest: RestTable, context: ApiContext): void {
     return { Id: id, Warning: networkWarnings(body).join("; ") };
   });
 
-  rest.add("GET /networks/:id", "read:network", async ({ params, query }) => {
-    const network = await findNetwork(context, params.id, text(query, "scope"));
+  const withStatus = async (network: DockerNetwork) => {
+    if (network.Scope !== "swarm") return { ...network, Status: toNetworkStatus(network) };
+    // a worker knows only its own addresses
+    if (!cluster.local().isManager) return network;
+    return { ...network, Status: toNetworkStatus(network, await cluster.view()) };
+  };
+
+  rest.add("GET /networks/:id", "read:network", async (request) => {
+    const { params, query } = request;
+    const plain = await findNetwork(context, params.id, text(query, "scope"));
+    const network = hasVersion(request, "1.52") ? await withStatus(plain) : plain;
     if (!flag(query, "verbose") || network.Scope !== "swarm" || !cluster.local().isManager) return network;
     const view = await cluster.view();
     const found = view.network(network.Id);

@@ -16,7 +16,7 @@ import { parseFilters } from "../http/filters.ts";
 import { flag, integer, type Query, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth } from "../http/registry-auth.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { versionOf } from "../http/version.ts";
+import { hasVersion, versionOf } from "../http/version.ts";
 import type { RecentLookups } from "../images/recent-lookups.ts";
 import { type PinOptions, type PinResult, pinImage } from "../images/service-image.ts";
 import { findService } from "../map/find.ts";
@@ -26,6 +26,7 @@ import { randomName } from "../map/random-name.ts";
 import { replicaIntent } from "../map/replica-intent.ts";
 import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
 import { fromServiceBody } from "../map/service-spec.ts";
+import { withSwap } from "../map/service-swap.ts";
 import { withNewerFields } from "../map/written-back.ts";
 import { awaitFreedPorts } from "../networks/freed-ports.ts";
 import { bodyOf } from "../schema/body.ts";
@@ -97,7 +98,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
   });
 
   rest.add("POST /services/create", "deploy:service", async (request, reply) => {
-    const body = readSpec(request.body);
+    const body = inVersionOf(request, readSpec(request.body));
     const from = text(request.query, "valuesFrom");
     if (from !== "") new EnvValues(await currentView(), callerOf(request), from.split(",")).fillService(body);
     const spec = await specOf(body);
@@ -143,7 +144,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
     const rollback = rollbackTo === "previous";
     const sent = rollback ? undefined : readSpec(request.body);
     const service = findService(await currentView(), request.params.id);
-    const body = sent && withNewerFields(sent, service.spec, versionOf(request.raw));
+    const body = sent && inVersionOf(request, sent, service.spec);
     const spec = body ? await specOf(body) : ServiceSpec.fromPartial({});
     const { id } = service;
     let image: PinResult = { warnings: [] };
@@ -257,4 +258,14 @@ function repeatedJobWarnings({ spec, jobStatus }: Service, after: Service | unde
   return isSameRun && !hasSchedule(spec) && !hasSchedule(after?.spec)
     ? [`job ${spec.name} does not run again, since its task is unchanged: use creel job run ${spec.name}`]
     : [];
+}
+
+/** What a service's body means in the request's version of the API. */
+function inVersionOf(
+  request: Pick<FastifyRequest, "raw" | "body">,
+  body: ServiceBody,
+  existing?: ServiceSpec,
+): ServiceBody {
+  if (hasVersion(request, "1.52")) return withSwap(body, request.body, existing);
+  return existing ? withNewerFields(body, existing, versionOf(request.raw)) : body;
 }

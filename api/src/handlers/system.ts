@@ -1,15 +1,16 @@
 import { invalid } from "@creel/shared";
-import { API_VERSION } from "@creel/shared/api/system";
+import { MAX_API_VERSION } from "@creel/shared/api/system";
 import { EVENT_FILTERS, eventMatches } from "@creel/shared/filters";
 import type { FastifyReply } from "fastify";
 import { TASK } from "../backend/events.ts";
 import type { ApiContext } from "../context.ts";
+import { eventFormatOf } from "../http/event-format.ts";
 import { parseFilters } from "../http/filters.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
+import { disconnectSignal, openStream, write } from "../http/stream.ts";
 import { parseTimestamp } from "../http/time.ts";
-import { dockerVersion, MIN_VERSION } from "../http/version.ts";
+import { dockerVersion, hasVersion, MIN_VERSION } from "../http/version.ts";
 import { goArchitecture } from "../map/architecture.ts";
 import { toEvent } from "../map/event.ts";
 import { toInfo } from "../map/info.ts";
@@ -35,7 +36,7 @@ export function systemHandlers(rest: RestTable, context: ApiContext): void {
     const info = await engine.engine.info({});
     const architecture = goArchitecture(info.architecture);
     const common = {
-      ApiVersion: API_VERSION,
+      ApiVersion: MAX_API_VERSION,
       MinAPIVersion: MIN_VERSION,
       GitCommit: facts.commit,
       GoVersion: "",
@@ -77,12 +78,15 @@ export function systemHandlers(rest: RestTable, context: ApiContext): void {
       throw invalid("`since` time cannot be after `until` time");
     }
     const signal = disconnectSignal(reply.raw);
-    const response = openStream(reply, "application/json");
+    const { contentType, encode } = eventFormatOf(request);
+    const hasLegacyFields = !hasVersion(request, "1.52");
+    const response = openStream(reply, contentType);
     const tasks = filters.has(TASK) || (filters.get("type")?.includes(TASK) ?? false);
     // if `since` or `until` is given, retained events are replayed first
     const from = since === "0" && text(query, "since") + text(query, "until") !== "" ? "1" : since;
     for await (const event of context.events.read(from, until, tasks, signal)) {
-      if (eventMatches(filters, event) && !(await writeLine(response, toEvent(event)))) break;
+      if (eventMatches(filters, event) && !(await write(response, encode(toEvent(event, hasLegacyFields)))))
+        break;
     }
     response.end();
   });

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { ServerResponse } from "node:http";
 import { CreelError, invalid, isCreelError, messageOf } from "@creel/shared";
-import { API_VERSION } from "@creel/shared/api/system";
+import { MAX_API_VERSION } from "@creel/shared/api/system";
 import type { FastifyError } from "fastify";
 import type { ApiContext } from "../context.ts";
 
@@ -13,7 +13,7 @@ const MAX_ERROR_TEXT = 2_000;
 /** Headers that describe the server, for every response. */
 export function serverHeaders({ facts }: ApiContext): Record<string, string> {
   return {
-    "api-version": API_VERSION,
+    "api-version": MAX_API_VERSION,
     "docker-experimental": "false",
     ostype: "linux",
     server: `Creel/${facts.version} (linux)`,

@@ -70,6 +70,11 @@ function toLastingEntry(container: Container): Api.ContainerEntry {
   };
 }
 
+/** `Health` in an entry of GET /containers/json. */
+export function toHealthSummary({ state }: Container): { Status: string; FailingStreak: number } {
+  return { Status: state.health || "none", FailingStreak: state.healthFailingStreak };
+}
+
 /** The container's name and its link aliases. */
 export function namesOf({ name, linkNames }: Container): string[] {
   return [name, ...linkNames].map((each) => `/${each}`);

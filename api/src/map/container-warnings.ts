@@ -40,6 +40,16 @@ export function createWarnings({ HostConfig, MacAddress, NetworkingConfig }: Cre
   ];
 }
 
+/** Returns warnings for ports with an empty list of bindings, which Docker has deprecated. */
+export function emptyBindingWarnings({ HostConfig }: CreateContainer): string[] {
+  return Object.entries(HostConfig?.PortBindings ?? {})
+    .filter(([, bindings]) => !bindings?.length)
+    .map(
+      ([port]) =>
+        `the empty list of bindings for port ${port} is deprecated: to publish it on any free port, use [{}]`,
+    );
+}
+
 /** Splits an update into the fields that can be changed, and warnings about the rest. */
 export function splitUpdate(body: Update): { changes: Update; warnings: string[] } {
   const fields = Object.entries(body);

@@ -62,7 +62,7 @@ export const installedCheck: Check = {
   async check() {
     assert.match(readFileSync(INSTALL_LOG, "utf8"), /docker uses this node: \/var\/run\/docker\.sock/);
     const version = ["docker", "version", "--format", "{{.Server.APIVersion}}"];
-    assert.equal(await ok("env", "-u", "DOCKER_HOST", ...version), "1.51");
+    assert.equal(await ok("env", "-u", "DOCKER_HOST", ...version), "1.53");
     assert.equal(await property("ActiveState"), "active");
     assert.match(await ok("getent", "group", "creel"), /^creel:/);
   },

@@ -6,6 +6,12 @@ import type { Cluster } from "./swarm.ts";
 import type { Volume } from "./volumes.ts";
 
 /** The newest supported version of the Docker Engine API. */
+export const MAX_API_VERSION = "1.53";
+
+/**
+ * The version that these types describe, and that of requests without one. `creel` asks for it, because nodes of the previous
+ * release have no newer one.
+ */
 export const API_VERSION = "1.51";
 
 /**

@@ -7,24 +7,12 @@ import type { Container } from "@creel/shared/api/containers";
 import type { Image, ImageEntry } from "@creel/shared/api/images";
 import { Wrong } from "@creel/shared/api/schema";
 import type { DiskUsage } from "@creel/shared/api/system";
-import type { FastifyInstance, FastifyRequest } from "fastify";
-import type { Query } from "./query.ts";
-import { isBefore, versionOf } from "./version.ts";
+import type { FastifyRequest } from "fastify";
+import type { Query } from "../http/query.ts";
+import type { Change } from "../http/version.ts";
 
-/** How requests and responses of one route differ in versions of Docker's API before `before`. */
-interface Change {
-  before: string;
-  /** Method and pattern of the route. */
-  route: string;
-  request?(request: FastifyRequest): void;
-  /** Changes the response in place. */
-  response?(response: unknown): void;
-}
-
-/** The newest version with all fields that docker-compose 1 reads. */
-const LAST_OF_COMPOSE_1 = "1.44";
-
-const CHANGES: Change[] = [
+/** The defaults and fields of versions before the routes' own. */
+export const OLD_VERSIONS: (Change & { before: string })[] = [
   {
     before: "1.40",
     route: "POST /containers/create",
@@ -127,33 +115,6 @@ const CHANGES: Change[] = [
     },
   },
 ];
-
-/**
- * Gives clients of older versions of Docker's API the defaults and fields of their version. The routes themselves know only
- * the newest one, and the format of output streams, which changed with version 1.42.
- */
-export function adaptOldVersions(app: FastifyInstance): void {
-  const changesFor = (request: FastifyRequest) => {
-    const version = formatOf(request);
-    const route = `${request.method} ${request.routeOptions.url}`;
-    return CHANGES.filter((change) => change.route === route && isBefore(version, change.before));
-  };
-  app.addHook("preValidation", (request, _reply, done) => {
-    for (const change of changesFor(request)) change.request?.(request);
-    done();
-  });
-  app.addHook("preSerialization", (request, reply, payload, done) => {
-    if (reply.statusCode < 300) for (const change of changesFor(request)) change.response?.(payload);
-    done(null, payload);
-  });
-}
-
-/** The version whose fields the client reads. docker-compose 1 asks for the newest one, but needs fields of older ones. */
-function formatOf({ raw }: FastifyRequest): string {
-  const version = versionOf(raw);
-  const isCompose1 = raw.headers["user-agent"]?.startsWith("docker-compose/1.") ?? false;
-  return isCompose1 && isBefore(LAST_OF_COMPOSE_1, version) ? LAST_OF_COMPOSE_1 : version;
-}
 
 function changeCreate(change: (hostConfig: HostConfig) => void): (request: FastifyRequest) => void {
   return (request) => {
