@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildImage } from "../../tools/src/image.ts";
@@ -9,6 +9,7 @@ import { type Block, commandsOf } from "../src/clients/manual.ts";
 import { busyboxImage } from "../src/images/images.ts";
 import { createCluster, leaveCluster } from "../src/lab/cluster-setup.ts";
 import { useLab } from "../src/lab/fixture.ts";
+import { dockerPlugins } from "../src/servers/docker-plugins.ts";
 import { TestRegistry } from "../src/servers/registry.ts";
 import { until } from "../src/wait.ts";
 
@@ -43,7 +44,7 @@ describe("the manual", () => {
     const { lab } = fixture;
     const registry = await TestRegistry.start(lab);
     const images = {
-      "library/busybox": await busyboxImage(),
+      "library/busybox": await busyboxImage("busybox:latest", [{ path: "bin/httpd", link: "busybox" }]),
       "traefik/whoami": await buildImage({
         tag: "whoami:latest",
         files: [{ path: "whoami", content: readFileSync(native("whoami")), mode: 0o755 }],
@@ -147,6 +148,25 @@ describe("the manual", () => {
     );
 
     for (const page of CLUSTER_PAGES) it(`${page}: all commands succeed`, () => typePage(page));
+
+    it("getting-started/daily-loop.md: serves the edited source, and promotes the tested image", () => {
+      const page = "getting-started/daily-loop.md";
+      // Its creel.yaml and its override file must not apply to the other pages.
+      const inProject = (block: Block): string =>
+        type({ ...block, commands: `mkdir -p hello && cd hello\n${block.commands}` });
+      const run = (commands: string): string => inProject({ page, line: 0, node: "node1", commands });
+      const imageOf = (service: string): string =>
+        run(`creel service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' ${service}`);
+      symlinkSync(join(dockerPlugins(), "cli-plugins"), join(dir, "node1/.docker/cli-plugins"));
+      run("creel context create prod --docker host=unix:///run/creel/creel.sock");
+      const blocks = commandsOf(page);
+      const [, developed, , deployed] = blocks.slice(0, -1).map(inProject);
+      assert.match(developed!, /^Hello, world$/m);
+      assert.match(deployed!, /^Hello, world$/m);
+      const digest = /sha256:\w+/.exec(imageOf("hello-staging_web"))![0];
+      assert.match(imageOf("hello_web"), new RegExp(digest));
+      inProject(blocks.at(-1)!);
+    });
   });
 
   it("data/backups.md: restores the services after the loss of all managers", async () => {
