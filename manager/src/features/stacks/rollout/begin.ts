@@ -1,20 +1,23 @@
 // Decides which services get a rollout, and stores its first state.
 
+import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { append } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type CanaryPlan, Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
+import { replicasForShare, takesShare } from "@creel/shared/kinds/canary";
 import { ROLLOUTS, type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
 import { isSameTask } from "@creel/shared/spec-differences";
 import { updatePlanOf } from "../../../state/feature-state/mod.ts";
+import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
 import { isJob, isLive, taskPorts } from "../../../state/store/mod.ts";
 import { baselineTasks } from "../probes/baseline.ts";
 import { authUrls } from "../probes/forward-auth.ts";
 import type { Round } from "../round.ts";
 import { wasUnproven } from "../unrelated-failures.ts";
-import { firstCanaryPlan } from "./canary.ts";
 import { stopKeptTask } from "./keep-old.ts";
 import { planForPhase } from "./machine.ts";
 import { hasPooledCallers, isInternalServer } from "./overlap.ts";
@@ -60,6 +63,22 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
       : Overlap[updateOrder(policyOf(current), policyOf(next, stack)).overlap],
     isInternal: hasPooledCallers(next, round.content),
   });
+}
+
+/** For a service that is about to get `next`; undefined unless that is a canary. */
+function firstCanaryPlan(
+  deployment: Deployment,
+  service: Service,
+  next: ServiceSpec,
+): CanaryPlan | undefined {
+  if (!deployment.canary || !takesShare(deployment, next.name)) return undefined;
+  const { secret, percent } = deployment.canary;
+  return {
+    id: createHash("sha256").update(secret).digest("hex").slice(0, 16),
+    secret,
+    replicas: replicasForShare(percent, replicasIn(next)),
+    oldVersion: service.specVersion,
+  };
 }
 
 export const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>

@@ -1,9 +1,8 @@
 // Turns a canary's share into replicas and into the plan for the proxies.
-import { createHash } from "node:crypto";
-import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { CanaryPlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { replicasForShare, takesShare } from "@creel/shared/kinds/canary";
+import { replicasForShare } from "@creel/shared/kinds/canary";
 import { stuckText } from "../../../diagnostics/causes/verdict.ts";
 import { replicasIn, withReplicas } from "../../../state/feature-state/scaling-rule.ts";
 import type { Round } from "../round.ts";
@@ -13,22 +12,6 @@ import type { Observation } from "./observation.ts";
 export function untilPromotion({ canary }: Deployment, spec: ServiceSpec): ServiceSpec {
   const kept = canary?.services.find(({ name }) => name === spec.name)?.keptReplicas;
   return kept && canary?.promotedAt === 0 ? withReplicas(spec, kept) : spec;
-}
-
-/** For a service that is about to get `next`; undefined unless that is a canary. */
-export function firstCanaryPlan(
-  deployment: Deployment,
-  service: Service,
-  next: ServiceSpec,
-): CanaryPlan | undefined {
-  if (!deployment.canary || !takesShare(deployment, next.name)) return undefined;
-  const { secret, percent } = deployment.canary;
-  return {
-    id: createHash("sha256").update(secret).digest("hex").slice(0, 16),
-    secret,
-    replicas: replicasForShare(percent, replicasIn(next)),
-    oldVersion: service.specVersion,
-  };
 }
 
 const wantedReplicas = ({ round, service }: Observation): number =>
