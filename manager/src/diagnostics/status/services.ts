@@ -235,6 +235,8 @@ function updateProblem(
     state === "stuck" &&
     (mainProblem?.Severity ?? "pending") === "pending" &&
     !updatePlanOf(context.view, service).isSupervised;
+  // the status lists canaries on their own
+  if (!isFailed && updatePlanOf(context.view, service).canary?.percent !== undefined) return undefined;
   const what = status.state.startsWith("rollback") && (isPaused || !isFailed) ? "rollback" : "update";
   const failure = isPaused ? "has failed and is paused" : "has failed and was rolled back";
   const progress = isStuck ? "is stuck" : "is in progress";

@@ -5,7 +5,7 @@ import { encryptionSupportProblem, isEncryptionRequested } from "@creel/shared/n
 import { hasSchedule, isDormantJob } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { unfitOf } from "../../orchestration/scheduler/mod.ts";
-import { isStablyAsleep } from "../../state/feature-state/mod.ts";
+import { isStablyAsleep, updatePlanOf } from "../../state/feature-state/mod.ts";
 import {
   hasFailed,
   isJob,
@@ -132,6 +132,15 @@ function unencryptedNetworks(view: StoreView, { spec }: Service): WhyCause[] {
 function updateCauses(view: StoreView, service: Service): WhyCause[] {
   const status = service.updateStatus;
   if (!status || status.state === "") return [];
+  const { percent, replicas } = updatePlanOf(view, service).canary ?? {};
+  if (status.state === "updating" && percent !== undefined && replicas !== undefined)
+    return [
+      newCause(
+        "update",
+        status.startedAt,
+        `its canary gets ${percent}% of the visitors until it is promoted`,
+      ),
+    ];
   const failed = status.state === "rollback_completed" ? undefined : view.record(status.taskId ?? "");
   const earlier = status.failure ? `; the update had failed: ${failureText(status.failure)}` : "";
   const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : earlier;
