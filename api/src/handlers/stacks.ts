@@ -17,7 +17,7 @@ import { buildCandidates } from "@creel/shared/build-node";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { toCanaryOutline } from "@creel/shared/kinds/canary";
+import { openCanary, toCanaryOutline } from "@creel/shared/kinds/canary";
 import {
   DEPLOYMENTS,
   deployedServices,
@@ -217,9 +217,11 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const before = await cluster.view();
     const reply = await cluster.control(requestOf(deploy));
     const view = await cluster.view();
+    const New = before.of(DEPLOYMENTS).get(reply.id) === undefined;
     return {
       Deployment: toDeployment(find(view, reply.id), view),
-      New: before.of(DEPLOYMENTS).get(reply.id) === undefined,
+      New,
+      Replaces: New ? deploymentsOf(before, deploy.stack).find(openCanary)?.number : undefined,
       ...(rollback && { Rollback: rollback }),
       Ineffective: await ineffectiveIn(deploy),
       Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],

@@ -292,6 +292,8 @@ export interface DeployResponse {
   Deployment: Deployment;
   /** False if the request matched the latest deployment, which is returned instead of a new one. */
   New: boolean;
+  /** The number of the deployment whose canary this one replaces. The changes are then complete only once it has started. */
+  Replaces?: number;
   /** Only for a rollback that changes something or has a choice. */
   Rollback?: RollbackChoices;
   /** The settings that cannot take effect. */

@@ -23,7 +23,13 @@ const hasFinished = ({ State }: Deployment) => State === "completed" || State ==
  * specs. With `untilLive`, it stops once the new version serves, and for a canary once that has its share. On failure, prints the
  * cause and exits with code 1. Ctrl-C stops the waiting but not the deployment.
  */
-export async function followDeployment(context: Context, first: Deployment, o: ReportOptions): Promise<void> {
+export async function followDeployment(
+  context: Context,
+  first: Deployment,
+  o: ReportOptions,
+  onStart?: (started: Deployment) => void,
+): Promise<void> {
+  let isQueued = true;
   const isDetached = o.detach && !o.wait;
   const { outcome = {} } = o;
   const addresses = o.quiet || isDetached ? undefined : new LiveAddresses(context.client, outcome.exposed);
@@ -36,6 +42,10 @@ export async function followDeployment(context: Context, first: Deployment, o: R
     async show(snapshot) {
       const { deployment } = snapshot;
       outcome.deployment = deployment;
+      if (isQueued && deployment.State !== "queued") {
+        isQueued = false;
+        onStart?.(deployment);
+      }
       outcome.isOnProbation = Boolean(o.untilLive) && isLive(deployment, outcome.workers);
       // the final report takes the place of the probation's line
       await printer.show(
@@ -54,10 +64,10 @@ export async function followDeployment(context: Context, first: Deployment, o: R
   if (outcome.isOnProbation) return;
   if (isDetached && deployment.Behind && !deployment.Waiting)
     context.warn(`Deployment ${deployment.Number} is queued behind deployment ${deployment.Behind}`);
-  // the notes of a canary's steps only say that they wait
-  if (isOpen(deployment.Canary)) return;
   if (deployment.State !== "failed") {
-    for (const line of notesOf(deployment)) context.warn(line);
+    // the final report describes the steps of a canary that go on
+    const Steps = deployment.Steps.filter(({ State }) => State === "done" || !isOpen(deployment.Canary));
+    for (const line of notesOf({ ...deployment, Steps })) context.warn(line);
     return;
   }
   // a detached command fails only if the deployment could not start

@@ -41,6 +41,8 @@ export class DeploymentPrinter {
 
     const byName = new Map(verdicts.map((verdict) => [verdict.Name, verdict]));
     for (const step of Steps) {
+      // without a verdict, a canary's step would read as deployed
+      if (Canary && step.State === "running" && !byName.has(step.Service)) continue;
       const line = step.Changes && this.#milestone(step, byName.get(step.Service));
       if (!line || !this.#isNew(`service ${step.Service}`)) continue;
       const where =

@@ -121,7 +121,9 @@ export async function withReport<O extends Options>(
         `${name} of stack ${stack} is live (${took}), but still on probation: a rollback may follow. For the result: ${onSameCluster(context, `creel stack history ${stack}`)}`,
       );
     else if (canary) {
-      progress.warn(`${name} of stack ${stack} is not complete: its canary waits for a promotion (${took})`);
+      const line = `${name} of stack ${stack} is not complete: its canary waits for a promotion (${took})`;
+      if (o.quiet || isDetached) progress.warn(line);
+      else progress.milestone(line);
       for (const line of outlineLines(canary)) progress.milestone(`  ${line}`);
     } else if (!isUnchanged) progress.milestone(`${name} of stack ${stack} is complete (${took})`);
     for (const { url } of sites) (o.json ? context : given).print(url);

@@ -1,5 +1,5 @@
 import type { Service } from "@creel/shared/api/services";
-import type { DeployBody, DeployResponse, StackChange } from "@creel/shared/api/stacks";
+import type { DeployBody, Deployment, DeployResponse, StackChange } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { lossLines, refuseLosses } from "@creel/shared/losses";
@@ -96,15 +96,24 @@ async function deploy(
     // Saves a round trip if nothing changes. After an error, the state is read again below.
     client.host.socketPath === undefined ? readStackState(client, name).catch(() => undefined) : undefined,
   ]);
-  const { Deployment, New, Warnings, Ineffective } = response;
+  const { Deployment, New, Replaces, Warnings, Ineffective } = response;
   const changes = New ? Deployment.Changes : [];
   for (const warning of Warnings) if (!printedWarnings.includes(warning)) warn(warning);
   if (New && Deployment.Losses) for (const line of ["Losses:", ...lossLines(Deployment.Losses)]) warn(line);
-  printSources(context, prepared, changes, o);
-  for (const change of changes) print(changeLine(change));
+  const printChanges = ({ Changes, Canary }: Deployment): void => {
+    o.progress?.waiting([]);
+    printSources(context, prepared, Changes, o);
+    for (const change of Changes) {
+      const waits = change.Kind === "service" && Canary?.Waiting.some(({ Name }) => Name === change.Name);
+      print(waits ? `After the promotion, ${plannedLine(change)}` : changeLine(change));
+    }
+  };
+  // Only its start decides what waits for a promotion, and what differs once a replaced canary is gone.
+  const isDeferred = New && (Deployment.Canary !== undefined || Replaces !== undefined);
+  if (!isDeferred) printChanges({ ...Deployment, Changes: changes });
   warnOfIgnored(context, body, response);
   // A queued deployment's changes are not known until it starts.
-  if (changes.length === 0 && !Deployment.Behind) {
+  if (changes.length === 0 && !Deployment.Behind && !isDeferred) {
     if (prepared.withheld.length > 0 && (New || Deployment.State === "completed"))
       throw invalid(
         `nothing was deployed, and stack ${name} may run an outdated ${prepared.withheld.join(", ")}: to update, add --pull always; to keep it, add --pull missing or set pull_policy: missing`,
@@ -119,7 +128,13 @@ async function deploy(
     { deployment: Deployment, isUnchanged, ineffective: Ineffective },
     rolesOf(prepared),
   );
-  if (!isUnchanged) await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
+  if (!isUnchanged)
+    await followDeployment(
+      context,
+      New ? Deployment : { ...Deployment, Warnings: [] },
+      o,
+      isDeferred ? printChanges : undefined,
+    );
   const checkServices = async (): Promise<void> => {
     const state = earlyState ?? (await readStackState(client, name));
     const ids = unreadyServiceIds(context, state.services, prepared);
