@@ -20,6 +20,7 @@ const CLUSTER_PAGES = [
   "deploy/services.md",
   "networking/networks.md",
   "deploy/stacks.md",
+  "deploy/canary.md",
   "deploy/secrets.md",
   "reference/containers.md",
   "data/volumes.md",

@@ -63,6 +63,38 @@ describe("a blue-green deployment", () => {
     assert.deepEqual([await get("/"), await get("/app-v1.js")], ["200 v2", "200 v1"]);
   });
 
+  it("gives a canary its share until it is promoted, and rolls the next one back", async () => {
+    const { project, release, get } = await firstRelease("canary");
+    const serves = (answer: string) =>
+      until(`visitors get ${answer}`, async () => (await get("/")) === answer);
+    const json = async (...args: string[]) => JSON.parse((await project.run([...args, "--json"])).stdout);
+    const UP = ["up", "--probation=0s", "--canary"];
+    assert.match(await release("v2").ok(...UP, "10%", "--dry-run"), /^Canary:\n +canary_web sends 10% /m);
+    const output = await project.ok(...UP, "0%");
+    assert.match(output, /Deployment 2 of stack canary is not complete.*stack promote canary$/ms);
+    assert.doesNotMatch(output, /is complete|live at|deployed/);
+    assert.equal(await get("/"), "200 v1");
+    assert.match(output, /^Link to the new version: http:\/\/canary\.internal\S+$/m);
+    const { stdout } = await project.run(["status"]);
+    assert.doesNotMatch(stdout, /canary(_web)? is in progress/);
+    assert.match(stdout, /deployment 2, gets 0% of the visitors.*canary_web +old .*canary_web +new /s);
+
+    assert.partialDeepStrictEqual(await json("stack", "promote", "--to", "100%"), {
+      Result: "canary",
+      Canary: { ServedPercent: 100 },
+    });
+    await serves("200 v2");
+    assert.match(await project.fails("stack", "promote", "--deployment=1"), /is deployment 2, not 1/);
+    assert.partialDeepStrictEqual(await json("stack", "promote"), { Result: "deployed", Deployment: 2 });
+    assert.match(await project.fails("stack", "promote"), /has no canary/);
+
+    await release("v3").ok(...UP, "100%");
+    await serves("200 v3");
+    assert.match(await project.ok("stack", "history"), /^3 +canary .*^2 +completed .*canary_web +new /ms);
+    await project.ok("stack", "rollback");
+    await serves("200 v2");
+  });
+
   it("warns of a removed page that visitors request [long]", async () => {
     const { release, get } = await firstRelease("gone");
     const [output] = await Promise.all([
