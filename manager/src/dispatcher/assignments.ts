@@ -92,6 +92,11 @@ export class AssignmentTracker {
     if (!this.#full) this.#changed.add(taskId);
   }
 
+  /** Whether a task was touched since the last message. */
+  get hasChangedTasks(): boolean {
+    return this.#changed.size > 0;
+  }
+
   /** Whether the task is spared may have changed. Unlike `touch`, this does not release a stop or start that is held back. */
   reassess(taskId: string): void {
     this.#toReassess.add(taskId);

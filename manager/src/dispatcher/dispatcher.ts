@@ -4,6 +4,7 @@ import {
   elapsed,
   isCreelError,
   type Logger,
+  type Millis,
   messageOf,
   type Timer,
 } from "@creel/shared";
@@ -42,7 +43,7 @@ import { affectsRetainedResources, RetainedResources } from "./retained-resource
 import type { Routing } from "./routing.ts";
 import { type AgentStream, Session } from "./session.ts";
 
-/** Changes within this time are sent in one message. */
+/** Changes within this time are sent in one message. A task that is to start or stop does not wait for others. */
 const FLUSH_DELAY_MS = 5;
 /** Sessions flushed before yielding to the event loop. */
 const MAX_SESSIONS_PER_TURN = 64;
@@ -68,6 +69,8 @@ export class Dispatcher {
   #retained: RetainedResources | undefined;
   #serving = false;
   #flushTimer: Timer | undefined;
+  /** When that timer fires; past while a flush is under way. */
+  #flushAt = 0;
   #holdTimer: Timer | undefined;
   #pauseUntil = 0;
   /** Since the last flush. */
@@ -246,7 +249,7 @@ export class Dispatcher {
         draining: this.#draining,
         onReady: () => {
           this.#pending.add(session);
-          this.#schedule();
+          this.#schedule(session.tracker.hasChangedTasks || this.#draining.isWaiting ? 0 : FLUSH_DELAY_MS);
         },
         onClosed: () => {
           this.#pending.delete(session);
@@ -278,13 +281,20 @@ export class Dispatcher {
     const session = nodeId === "" ? undefined : this.#sessions.get(nodeId);
     if (!session) return;
     this.#pending.add(session);
-    if (taskId !== "") session.tracker.touch(taskId);
+    if (taskId === "") return;
+    session.tracker.touch(taskId);
+    this.#schedule(0);
   }
 
-  #schedule(): void {
-    if (this.#flushTimer || !this.#serving) return;
-    const pause = Math.min(this.#pauseUntil - this.#clock.now(), MAX_PAUSE_MS);
-    this.#flushTimer = this.#clock.after(Math.max(pause, FLUSH_DELAY_MS), () => {
+  /** Flushes after `delay` at the latest, unless a pause lasts longer. */
+  #schedule(delay: Millis = FLUSH_DELAY_MS): void {
+    const now = this.#clock.now();
+    const at = Math.max(Math.min(this.#pauseUntil, now + MAX_PAUSE_MS), now + delay);
+    if (!this.#serving || (this.#flushTimer && this.#flushAt <= at)) return;
+    this.#flushTimer?.cancel();
+    this.#flushAt = at;
+    this.#flushTimer = this.#clock.after(at - now, () => {
+      this.#flushAt = Number.NEGATIVE_INFINITY;
       const drained = this.#draining.release(this.#replica.view(), this.#sessions, (nodes) =>
         this.#log.warn({ nodes }, "stopping tasks although these nodes may still send them connections"),
       );

@@ -125,6 +125,11 @@ export class DrainingTasks {
     this.#addGroup(urgent, endpoints, maxDelayMs(nodes));
   }
 
+  /** Whether any task is draining. */
+  get isWaiting(): boolean {
+    return this.#groups.length > 0;
+  }
+
   /** Resumes draining the replaced tasks that the previous leader may have been draining. */
   resume(view: StoreView, endpoints: Tables): void {
     this.#addReplaced(replacedTasks(view, [...view.records()].filter(isLeaving)), view, endpoints);

@@ -210,6 +210,16 @@ fn exchange(socket: &UdpSocket) -> String {
     tag(&String::from_utf8_lossy(&answer[..length]))
 }
 
+/// Asks again each second: the delayed flush of a backend that had left may delete a flow between a question and its answer.
+fn first_answer(socket: &UdpSocket) -> String {
+    let mut answer = [0; 64];
+    let second = std::time::Duration::from_secs(1);
+    socket.set_read_timeout(Some(second)).unwrap();
+    let mut attempts = (0..WAIT.as_secs()).map(|_| socket.send(b"?").and_then(|_| socket.recv(&mut answer)));
+    let length = attempts.find_map(Result::ok).expect("an answer");
+    tag(&String::from_utf8_lossy(&answer[..length]))
+}
+
 fn flow(client: &Netns, from: Ipv4Addr, address: Ipv4Addr, port: u16) -> UdpSocket {
     let socket = client.run(|| UdpSocket::bind((from, 0))).unwrap().unwrap();
     socket.connect((address, port)).unwrap();
@@ -384,8 +394,9 @@ fn a_sticky_client_reaches_one_backend_through_every_node() {
     shell(&cluster.outside, &format!("echo '{commands}' | ip -batch -"));
     let mapping = || {
         let through = |node| -> Vec<_> {
-            let ask =
-                |client: &Ipv4Addr| exchange(&flow(&cluster.outside, *client, machine_address(node), 100));
+            let ask = |client: &Ipv4Addr| {
+                first_answer(&flow(&cluster.outside, *client, machine_address(node), 100))
+            };
             clients.iter().map(ask).collect()
         };
         let first = through(1);
