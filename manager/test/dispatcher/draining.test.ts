@@ -29,6 +29,7 @@ describe("dispatcher/draining", () => {
     ({
       service: () => ({ spec: { labels } }),
       node: () => node(0),
+      of: () => new Map(),
       records: () => tasks,
       recordsOfService: () => tasks,
     }) as unknown as StoreView;
