@@ -1,13 +1,32 @@
 //! Leases, which protect blobs and layers from garbage collection, and the garbage collection itself.
 
+use std::fs::File;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use creel_storage::Digest;
+use creel_storage::{Digest, Discarded};
 
 use crate::error::Result;
 use crate::image::Image;
 use crate::store::ImageStore;
+
+/// From this size on, deleting a layer or a blob takes long enough for users to notice.
+const LARGE: u64 = 4 << 20;
+const MAX_OPEN_BLOBS: usize = 16;
+
+/// Layers and blobs that are out of sight. Dropping this frees their disk space. After a crash, the kernel frees the blobs, and
+/// the next start the layers.
+#[derive(Default)]
+pub(crate) struct Garbage {
+    layers: Vec<Discarded>,
+    blobs: Vec<File>,
+}
+
+impl Garbage {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.layers.is_empty() && self.blobs.is_empty()
+    }
+}
 
 impl ImageStore {
     /// Starts a lease for blobs and layers that no image references yet, or that are being read.
@@ -48,29 +67,42 @@ impl ImageStore {
     }
 
     /// Deletes those of the given blobs and layers that nothing references. Returns the deleted layers, top first.
-    pub(crate) fn collect(
+    pub(crate) fn collect(&self, blobs: Vec<Digest>, layers: Vec<(usize, Digest)>) -> Result<Vec<Digest>> {
+        self.discard(blobs, layers).map(|(deleted, _large)| deleted)
+    }
+
+    /// Like `collect`, but the large ones are only moved out of sight.
+    pub(crate) fn discard(
         &self,
         blobs: Vec<Digest>,
         mut layers: Vec<(usize, Digest)>,
-    ) -> Result<Vec<Digest>> {
+    ) -> Result<(Vec<Digest>, Garbage)> {
         let mut deleted = Vec::new();
-        let mut discarded = Vec::new();
+        let (mut small, mut large) = (Vec::new(), Garbage::default());
         let catalog = self.read_catalog();
         // Locked until the content is out of sight, so that no lease can start to use it meanwhile.
         let leases = self.leases();
         for blob in blobs {
             if !leases.contains_key(&blob) && !catalog.needs(&blob) {
+                if large.blobs.len() < MAX_OPEN_BLOBS && self.content.size(&blob) >= Some(LARGE) {
+                    // One that cannot be opened is freed at once.
+                    large.blobs.extend(self.content.reader(&blob).ok());
+                }
                 self.content.remove(&blob)?;
             }
         }
         layers.sort_by(|a, b| b.cmp(a));
         for (_, chain) in layers {
-            if leases.contains_key(&chain) || catalog.needs(&chain) || self.driver.layer(&chain).is_none() {
+            let is_unused = !leases.contains_key(&chain) && !catalog.needs(&chain);
+            let Some(layer) = self.driver.layer(&chain).filter(|_| is_unused) else {
                 continue;
-            }
+            };
             match self.driver.remove_layer(&chain) {
                 Ok(files) => {
-                    discarded.push(files);
+                    match layer.size >= LARGE {
+                        true => large.layers.push(files),
+                        false => small.push(files),
+                    }
                     deleted.push(chain);
                 }
                 // A container uses it; the sweep after the container's removal deletes it.
@@ -80,8 +112,8 @@ impl ImageStore {
         }
         drop(leases);
         drop(catalog);
-        drop(discarded);
-        Ok(deleted)
+        drop(small);
+        Ok((deleted, large))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use creel_storage::Digest;
+use creel_storage::{Digest, wait_for_deletions};
 
 use crate::error::{ImageError, Result};
 use crate::remove::{InUse, Pruned};
@@ -74,6 +74,7 @@ impl ImageStore {
 
     /// Whether the data root's file system is fuller than this percentage, not counting the space reserved for root.
     fn is_fuller_than(&self, percent: u32) -> bool {
+        wait_for_deletions();
         let filled = || -> std::io::Result<bool> {
             let root = self.content.directory()?;
             if self.driver.name() == "btrfs" {

@@ -1,6 +1,6 @@
 //! `docker rmi` and `docker image prune`.
 
-use creel_storage::Digest;
+use creel_storage::{Digest, delete_in_background};
 
 use crate::catalog::ImageCatalog;
 use crate::error::{ErrorKind, ImageError, Result};
@@ -58,6 +58,7 @@ pub type InUse<'a> = &'a dyn Fn(&Digest) -> Option<ImageUse>;
 
 impl ImageStore {
     /// Removes a name, and the image with its last name; given an id, removes the image with all its names.
+    /// The files of large layers are deleted in the background.
     pub fn remove(&self, name: &str, options: RemoveOptions, in_use: InUse<'_>) -> Result<Vec<Removed>> {
         let mut removal = Removal::default();
         self.change(|catalog| {
@@ -128,7 +129,10 @@ impl ImageStore {
 
     fn finish_removal(&self, removal: Removal) -> Result<Vec<Removed>> {
         let mut removed = removal.steps;
-        let deleted = self.collect(removal.blobs, removal.layers)?;
+        let (deleted, large) = self.discard(removal.blobs, removal.layers)?;
+        if !large.is_empty() {
+            delete_in_background(large);
+        }
         removed.extend(deleted.into_iter().map(Removed::Deleted));
         Ok(removed)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use creel_storage::Digest;
+use creel_storage::{Digest, wait_for_deletions};
 
 use crate::error::Result;
 use crate::store::ImageStore;
@@ -92,6 +92,8 @@ impl ImageStore {
     }
 
     fn parts(&self) -> Result<HashMap<Part, u64>> {
+        // What is being deleted is not listed, but still takes space.
+        wait_for_deletions();
         let blobs = self.content.list()?.into_iter();
         let blobs = blobs.filter_map(|blob| Some((self.content.size(&blob)?, Part::Blob(blob))));
         let layers = self.driver.layers().into_iter();

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use rustix::fs::{CWD, Mode, OFlags, StatVfs};
 
+use crate::deletions::wait_for_deletions;
 use crate::error::{Result, StorageError};
 use crate::subvolume;
 
@@ -58,7 +59,10 @@ impl DiskReserve {
     /// Reserves `bytes`, or returns an error of the kind [`io::ErrorKind::StorageFull`].
     pub fn take(&mut self, bytes: u64) -> io::Result<()> {
         if bytes > self.granted {
-            self.granted = self.measure(bytes)?;
+            self.granted = self.measure(bytes).or_else(|_| {
+                wait_for_deletions();
+                self.measure(bytes)
+            })?;
         }
         self.granted -= bytes;
         Ok(())

@@ -8,6 +8,7 @@ mod btrfs;
 mod changes;
 mod choice;
 mod copy;
+mod deletions;
 mod devicemapper;
 mod diff;
 mod digest;
@@ -42,6 +43,7 @@ pub use archive::{of_the_kernel, write_archive, write_root};
 pub use changes::{Change, ChangeKind};
 pub use choice::{DRIVER_NAMES, open};
 pub use copy::{copy_tree, xattrs};
+pub use deletions::{delete_in_background, wait_for_deletions};
 pub use digest::{Digest, DigestReader, Hasher, chain_id, chain_ids};
 pub use disk_reserve::DiskReserve;
 pub use driver::{

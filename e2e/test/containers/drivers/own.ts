@@ -37,6 +37,8 @@ export class Own {
   async inventory(): Promise<Record<string, string[]>> {
     const list = async (...args: string[]) => (await this.cli.ok(...args)).split("\n").sort();
     const kept = (...path: string[]) => readdirSync(this.data(...path)).sort();
+    // waits for the files of removed images to be deleted
+    await this.cli.ok("system", "df");
     return {
       images: await list("images", "-a", "--no-trunc", "--format", "{{.ID}} {{.Repository}}:{{.Tag}}"),
       containers: await list("ps", "-a", "--no-trunc", "--format", "{{.ID}} {{.Names}}"),

@@ -283,3 +283,22 @@ fn load_on_a_full_disk_fails_and_is_rolled_back() {
     }
     node.store.resolve("fits:1").unwrap();
 }
+
+#[test]
+fn the_space_of_a_removed_image_can_be_used_at_once_and_is_free_when_reported() {
+    let node = Node::with_space(96 << 20);
+    let content = "x".repeat(4000);
+    let archive = |round: usize| {
+        let names: Vec<_> = (0..7000).map(|n| format!("{round}-{n}")).collect();
+        let files: Vec<_> = names.iter().map(|name| (&**name, &*content)).collect();
+        docker_archive(&[(&["big:1"], &[layer(&files)], "/app")])
+    };
+    // Two of them do not fit.
+    for archive in [archive(1), archive(2)] {
+        node.store.load(&archive[..], |_| {}).unwrap();
+        node.store.remove("big:1", Default::default(), &|_| None).unwrap();
+    }
+    assert_eq!(node.store.disk_size().unwrap(), 0);
+    let staging = fs::read_dir(node.path().join("overlay2/staging"));
+    assert_eq!(staging.unwrap().count(), 0);
+}
