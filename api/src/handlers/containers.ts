@@ -23,7 +23,7 @@ import { PRUNE_FILTERS, prunePredicate } from "../map/prune-filter.ts";
 import { limitWarnings } from "../map/resources.ts";
 import { withNetworkAttachments } from "../networks/network-attachments.ts";
 import { bodyOf } from "../schema/body.ts";
-import { resolveComposeName } from "../stacks/compose-names.ts";
+import { withComposeName } from "../stacks/compose-names.ts";
 
 const readCreate = bodyOf(CreateContainerSchema);
 
@@ -89,7 +89,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
   });
 
   rest.add("GET /containers/:id/json", { access: "read:container", forwarded: true }, async (request) => {
-    const container = await containers.inspect({ id: await resolveComposeName(context, request.params.id) });
+    const container = await withComposeName(context, request.params.id, (id) => containers.inspect({ id }));
     return { ...toInspect(container), ...(flag(request.query, "size") && (await sizeOf(container))) };
   });
 
@@ -99,8 +99,9 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
   );
 
   rest.add("GET /containers/:id/logs", "read:container", async (request, reply) => {
-    const id = await resolveComposeName(context, request.params.id);
-    const { socket, raw } = await containers.logs(logsRequest(id, request.query));
+    const { socket, raw } = await withComposeName(context, request.params.id, (id) =>
+      containers.logs(logsRequest(id, request.query)),
+    );
     const type = raw || isBefore(versionOf(request.raw), "1.42") ? RAW_STREAM : MULTIPLEXED_STREAM;
     await sendStream(reply, type, await connectStreamSocket(socket));
   });
@@ -111,8 +112,9 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     // processes
     if (callerOf(request).via === "task" && /^[^=]*=.*PID/s.test(psArgs))
       throw invalid("no other column of ps can be named PID");
-    const id = await resolveComposeName(context, request.params.id);
-    const { titles, processes } = await containers.top({ id, psArgs });
+    const { titles, processes } = await withComposeName(context, request.params.id, (id) =>
+      containers.top({ id, psArgs }),
+    );
     return { Titles: titles, Processes: processes.map(({ fields }) => fields) };
   });
 

@@ -1,4 +1,4 @@
-import { CreelError, unless } from "@creel/shared";
+import { CreelError, isCreelError, unless } from "@creel/shared";
 import { COMPOSE_NAME_LABEL } from "@creel/shared/compose-names";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { Owners } from "@creel/shared/owners";
@@ -30,6 +30,24 @@ export async function resolveComposeName(context: ApiContext, name: string): Pro
   }
   // during an update, the older container serves the traffic
   return found.toSorted((a, b) => Number(a.createdNanos) - Number(b.createdNanos))[0]?.id ?? name;
+}
+
+/** Calls the engine for a container or a Compose container name, with a single request if a container has that name. */
+export async function withComposeName<T>(
+  context: ApiContext,
+  name: string,
+  call: (id: string) => Promise<T>,
+): Promise<T> {
+  // The engine would also take a name such as `db` for the beginning of an id.
+  if (/^[0-9a-f]*$/.test(name)) return await call(await resolveComposeName(context, name));
+  try {
+    return await call(name);
+  } catch (error) {
+    if (!isCreelError(error, "no_such_container")) throw error;
+    const id = await resolveComposeName(context, name);
+    if (id === name) throw error;
+    return await call(id);
+  }
 }
 
 /** Environments of one project have the same `container_name`. Only managers know which one owns it. */
