@@ -35,6 +35,7 @@ const having = (task: string, ...numbers: number[]): Answer =>
 async function search(
   answers: Record<string, Answer | "down">,
   options: Partial<LogsRequest & { pattern: string }> = {},
+  onlyListed = false,
 ): Promise<string[]> {
   const clock = new HandClock();
   // notices come after the lines
@@ -51,6 +52,7 @@ async function search(
   const view = {
     nodes: () => nodes,
     node: (id: string) => nodes.find((node) => node.id === id),
+    task: (id: string) => (id === "new" ? Task.fromPartial({ id }) : undefined),
   } as ClusterView;
   const manager = {
     searchLogs: (request: SearchLogsRequest) => (answers[request.nodeId] as Answer)(request, clock),
@@ -65,13 +67,16 @@ async function search(
     missing: undefined,
     tasks: () => [listed],
     isOver: () => clock.now() > end,
+    onlyListed,
   };
   const wanted = { ...LogsRequest.fromPartial({ tail: -1 }), pattern: "", ...options };
   const context = { clock, cluster, logger: createLogger("fatal") };
   const logs = new LogSearch(context, selection, wanted, new AbortController().signal);
   const read = async () => {
     await logs.begin(view);
-    return (await Array.fromAsync(logs.batches())).flat().map(([{ text }]) => `${text}`.trim());
+    const lines = (await Array.fromAsync(logs.batches())).flat();
+    const taskOf = (details: string) => (onlyListed ? `${details.split("task.id=")[1]} ` : "");
+    return lines.map(([{ text }, details]) => `${taskOf(details)}${text}`.trim());
   };
   let isDone = false;
   const result = read().finally(() => (isDone = true));
@@ -90,6 +95,22 @@ describe("a search of the nodes' logs", () => {
     assert.deepEqual(await search(nodes, { tail: 2 }), ["1", "2", "5", "6"]);
     assert.deepEqual(await search(nodes, { tail: 2, pattern: "." }), ["5", "6"]);
     assert.deepEqual(await search(nodes, { tail: 2, untilNanos: "9" }), ["5", "6"]);
+  });
+
+  it("has only listed tasks for Docker's client, also from a node that sends all retained logs", async () => {
+    const older: Answer = async function* () {
+      yield* [FOUND, ...linesOf("gone", 1), ...linesOf("listed", 2), ...linesOf("new", 3), END];
+    };
+    assert.deepEqual(await search({ a: older, b: "down" }, {}, true), ["listed 2", "new 3"]);
+  });
+
+  it("gives Docker's client a task for the notice of a node that does not answer", async () => {
+    const refusing: Answer = () => {
+      throw new Error("refused");
+    };
+    assert.deepEqual(await search({ a: refusing }, {}, true), [
+      "listed [creel: node a did not return its logs: refused]",
+    ]);
   });
 
   it("names nodes that are down", async () => {

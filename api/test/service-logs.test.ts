@@ -1,34 +1,32 @@
 import assert from "node:assert/strict";
 import { systemClock } from "@creel/shared";
 import { frame } from "../src/http/stdcopy.ts";
-import { after, type LogLine, LogLineReader, render } from "../src/service-logs/lines.ts";
+import { LogEntryReader } from "../src/service-logs/entries.ts";
+import { after, type LogLine, render } from "../src/service-logs/lines.ts";
 import { LogMerger } from "../src/service-logs/merge.ts";
 
 const time = (n: number) => `2026-01-01T00:00:00.${String(n).padStart(9, "0")}Z`;
 const line = (n: number, text = `${n}\n`): LogLine => ({ time: time(n), stream: 1, text: Buffer.from(text) });
 
 describe("lines of service logs", () => {
-  it("are reassembled from chunks of any size, and from the parts of long lines", () => {
+  it("are reassembled from chunks of any size", () => {
     const stream = Buffer.concat([
       frame(1, Buffer.from(`${time(1)} one\n`)),
-      frame(1, Buffer.from(`${time(2)} tw`)),
-      frame(2, Buffer.from(`${time(3)} err\n`)),
-      frame(1, Buffer.from(`${time(4)} o\n`)),
-      frame(1, Buffer.from(`${time(5)} rest`)),
+      frame(2, Buffer.from(`${time(2)} err\n`)),
+      frame(1, Buffer.from(`${time(3)} rest`)),
     ]);
     for (let size = 1; size <= stream.length; size++) {
-      const reader = new LogLineReader();
+      const reader = new LogEntryReader();
       const lines: LogLine[] = [];
       for (let at = 0; at < stream.length; at += size)
         lines.push(...reader.push(stream.subarray(at, at + size)));
-      lines.push(...reader.rest());
       const read = lines.map((each) => `${each.stream}${each.time.at(-2)}${each.text}`);
-      assert.deepEqual(read, ["11one\n", "23err\n", "12two\n", "15rest"], `pieces of ${size}`);
+      assert.deepEqual(read, ["11one\n", "22err\n", "13rest"], `pieces of ${size}`);
     }
   });
 
-  it("are read without frames from nodes that send a terminal's output so", () => {
-    const reader = new LogLineReader();
+  it("are read without frames from a terminal's output", () => {
+    const reader = new LogEntryReader();
     const stream = Buffer.from(`${time(1)} one\r\n${time(2)} two\r\n`);
     const lines = [...reader.push(stream.subarray(0, 40), true), ...reader.push(stream.subarray(40), true)];
     assert.deepEqual(

@@ -9,7 +9,7 @@ import {
   type Why,
   withTimeout,
 } from "@creel/shared";
-import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import type { Identity } from "@creel/shared/tls";
@@ -17,7 +17,7 @@ import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { FEATURES, type FeatureApis, RoutingTable, serveFeatures } from "./all-features.ts";
 import { CertificateAuthority } from "./cluster/ca/service.ts";
 import { ImageNodes } from "./cluster/grpc/image-nodes.ts";
-import { connectToApi, nodeOfTask, streamFromNode } from "./cluster/grpc/node-streams.ts";
+import { connectToApi, NodeStreams, nodeOfTask } from "./cluster/grpc/node-streams.ts";
 import { addServices } from "./cluster/grpc/services.ts";
 import { leaveRaftGroup, transferLeadership } from "./cluster/membership/leave.ts";
 import { MembershipReconciler } from "./cluster/membership/reconciler.ts";
@@ -108,6 +108,7 @@ export class Manager {
   readonly #close: (error?: CreelError) => void;
   #unsubscribe: () => void = () => {};
   #leadership: AbortController | undefined;
+  #nodeStreams: NodeStreams | undefined;
   #started = false;
   /** Whether the cluster has had a leader since the start of this manager. */
   #hadLeader = false;
@@ -322,18 +323,16 @@ export class Manager {
       .sort((a, b) => Number(b.addr === leader) - Number(a.addr === leader));
   }
 
-  /** Streams the log of a task from its node until `signal` aborts. A task without a node has no log. */
-  async *taskLogs(
-    request: TaskLogsRequest,
-    signal: AbortSignal,
-  ): AsyncIterable<{ data: Uint8Array; raw: boolean }> {
-    const nodeId = nodeOfTask(this.view(), request.taskId);
-    if (nodeId !== "") yield* streamFromNode(this.#context, nodeId, (node) => node.logs(request, { signal }));
-  }
-
   /** Streams a node's logs of several tasks, including removed ones, until `signal` aborts. */
   searchLogs(request: SearchLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array }> {
-    return streamFromNode(this.#context, request.nodeId, (node) => node.searchLogs(request, { signal }));
+    const { identity, searchOwnLogs } = this.#options;
+    if (searchOwnLogs && request.nodeId === identity.current().nodeId) return searchOwnLogs(request, signal);
+    this.#nodeStreams ??= new NodeStreams(this.#context);
+    return this.#nodeStreams.read(
+      request.nodeId,
+      (node, signal) => node.searchLogs(request, { signal }),
+      signal,
+    );
   }
 
   /** Connects to the REST API of a node, limited to a container that has only this volume. */

@@ -18,7 +18,7 @@ export { MigratedLayers } from "./docker/layers.ts";
 export { doDockerStep } from "./docker/steps.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
-export { nodeStreams } from "./engine/streams.ts";
+export { nodeStreams, searchLogs } from "./engine/streams.ts";
 export { taskContainers } from "./engine/task-containers.ts";
 export { volumeFacts } from "./engine/volume-facts.ts";
 export { type LeasedContainer, type LeasedContainers, LeaseRenewer } from "./failover/lease-renewer.ts";

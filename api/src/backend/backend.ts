@@ -152,10 +152,7 @@ export interface ClusterBackend {
 
 /** What the API needs of a manager. */
 export interface ManagerBackend
-  extends Pick<
-    Manager,
-    "features" | "why" | "stuck" | "managerStatus" | "taskLogs" | "searchLogs" | "connectToVolume"
-  > {
+  extends Pick<Manager, "features" | "why" | "stuck" | "managerStatus" | "searchLogs" | "connectToVolume"> {
   /** Connects to the REST API of the task's node. If the API itself only sends a signal, the user need not be allowed to enter the task. */
   connectToTask(taskId: string, purpose?: "signal"): Duplex;
   monitor: Pick<Monitor, "status" | "unreachableManagers" | "watch" | "verdicts" | "stats" | "history">;

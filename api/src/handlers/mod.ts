@@ -35,7 +35,6 @@ import { procedureHandlers } from "./procedures.ts";
 import { rebalanceHandlers } from "./rebalance.ts";
 import { registryHandlers } from "./registry.ts";
 import { secretAndConfigHandlers } from "./secrets-and-configs.ts";
-import { serviceLogHandlers } from "./service-logs.ts";
 import { serviceTaskHandlers } from "./service-tasks.ts";
 import { serviceHandlers } from "./services.ts";
 import { stackEnvHandlers } from "./stack-env.ts";
@@ -86,7 +85,6 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);
   dnsHandlers(rest, context);
-  serviceLogHandlers(rest, context);
   logHandlers(rest, context);
   jobHandlers(rest, context);
   failoverHandlers(rest, context);

@@ -99,10 +99,6 @@ function limitedCluster(
             if (kind === "task") checkLogs(scope, scope.view.task(id)?.serviceId);
             return limitedWhy(scope, await manager.why(kind, id));
           },
-          taskLogs(request, signal) {
-            checkLogs(scope, scope.view.task(request.taskId)?.serviceId);
-            return manager.taskLogs(request, signal);
-          },
           searchLogs: (request, signal) =>
             manager.searchLogs({ ...request, selectors: limitedSelectors(scope, request.selectors) }, signal),
           connectToTask(id, purpose) {

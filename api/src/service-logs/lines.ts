@@ -1,6 +1,6 @@
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { frame } from "../http/stdcopy.ts";
-import { type LogEntry, LogEntryReader, nanosOf } from "./entries.ts";
+import { type LogEntry, nanosOf } from "./entries.ts";
 
 /** One line of a task's output. */
 export interface LogLine extends LogEntry {
@@ -8,48 +8,6 @@ export interface LogLine extends LogEntry {
   task?: { taskId: string; details: string };
   /** Whether it is one of the tail lines, whose count its node has announced. */
   isCounted?: boolean;
-}
-
-/** Longer lines are split. */
-const MAX_LINE = 1 << 20;
-
-interface Begun {
-  time: string;
-  parts: Buffer[];
-  length: number;
-}
-
-/** Reads lines from chunks of a log with timestamps. */
-export class LogLineReader {
-  readonly #entries = new LogEntryReader();
-  readonly #begun = new Map<number, Begun>();
-
-  /** Yields the lines that `chunk` completes. Output of a terminal may have no frames (`raw`). */
-  *push(chunk: Uint8Array, raw = false): Generator<LogLine> {
-    for (const entry of this.#entries.push(chunk, raw)) yield* this.#add(entry);
-  }
-
-  /** Yields the last lines, which have no newline. */
-  *rest(): Generator<LogLine> {
-    for (const [stream, { time, parts }] of this.#begun) yield { time, stream, text: Buffer.concat(parts) };
-    this.#begun.clear();
-  }
-
-  /** A long line consists of several entries. */
-  *#add({ time, stream, text }: LogEntry): Generator<LogLine> {
-    const begun = this.#begun.get(stream);
-    const ended = text.at(-1) === 10;
-    if (ended && !begun) return yield { time, stream, text };
-    const line: Begun = begun ?? { time, parts: [], length: 0 };
-    line.parts.push(text);
-    line.length += text.length;
-    if (!ended && line.length < MAX_LINE) {
-      this.#begun.set(stream, line);
-      return;
-    }
-    this.#begun.delete(stream);
-    yield { time: line.time, stream, text: Buffer.concat(line.parts) };
-  }
 }
 
 /**

@@ -61,7 +61,11 @@ export class NodeSearch {
       const stop = follow ? interrupted : signal;
       try {
         if (!isFirst && this.#reached === "" && request.tail !== undefined) await this.#readTail(began, stop);
-        const resumed = this.#reached !== "" && { sinceNanos: this.#since(), tail: undefined };
+        const resumed = this.#reached !== "" && {
+          sinceNanos: this.#since(),
+          tail: undefined,
+          skipOtherKept: false,
+        };
         await this.#read({ ...request, ...resumed, follow }, isFirst, stop);
         break;
       } catch (error) {

@@ -1,19 +1,22 @@
-import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
+import { CreelError, isCreelError, messageOf, sleep, unless } from "@creel/shared";
 import { type Node, NodeState, type Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { ClusterView } from "../backend/backend.ts";
 import type { ApiContext } from "../context.ts";
-import { type LogLine, timeAt } from "./lines.ts";
-import { LogMerger } from "./merge.ts";
+import { type LogLine, taskDetails, timeAt } from "./lines.ts";
+import { LogMerger, type LogSource } from "./merge.ts";
 import { NodeSearch } from "./node-search.ts";
-import type { LogSelection } from "./selection.ts";
+import { hasLogs, type LogSelection } from "./selection.ts";
 
-/** The interval of polling for new nodes while following. */
-const POLL_INTERVAL_MS = 1000;
+/** The interval of polling for new nodes and for the end while following. It begins short, since many jobs do too. */
+const POLL_INTERVAL_MS = { first: 50, longest: 1000 };
 /** A longer tail is treated as all lines, since a node holds the timestamp of each tail line in memory. */
 const MAX_TAIL = 1_000_000;
+
+/** `pattern` is a regular expression that lines must match. */
+export type SearchOptions = LogsRequest & { pattern?: string };
 
 /** The lines of a selection from all nodes, in the order of their times. */
 export class LogSearch {
@@ -29,11 +32,13 @@ export class LogSearch {
   readonly #nodes = new Set<string>();
   /** The ids of the tasks that have a tail of their own, as with Docker. */
   readonly #ownTail = new Set<string>();
+  /** With `onlyListed`: the details of the tasks that have been listed; undefined for others that had lines. */
+  readonly #listed = new Map<string, string | undefined>();
 
   constructor(
     context: Pick<ApiContext, "clock" | "cluster">,
     selection: LogSelection,
-    { pattern, ...options }: LogsRequest & { pattern: string },
+    { pattern = "", ...options }: SearchOptions,
     signal: AbortSignal,
   ) {
     this.#context = context;
@@ -49,16 +54,17 @@ export class LogSearch {
    * such service.
    */
   async begin(view: ClusterView): Promise<void> {
-    if (this.#pattern === "" && this.#options.untilNanos === "0" && this.#options.tail >= 0)
+    const { tail, untilNanos } = this.#options;
+    if (this.#pattern === "" && untilNanos === "0" && tail >= 0)
       for (const { id } of this.#selection.tasks(view)) this.#ownTail.add(id);
     if (this.#selection.isOver(view)) this.#over.abort();
-    this.#ask(view, this.#options.tail);
+    this.#ask(view, tail);
     const answers = await Promise.all(this.#searches.map(({ answer }) => answer));
     for (const { error } of answers)
       if (isCreelError(error, "not_allowed") || isCreelError(error, "invalid_parameter")) throw error;
     if (this.#selection.missing && answers.every(({ found }) => found === 0)) throw this.#selection.missing;
     this.#watch()
-      .catch((error: unknown) => this.#notice("", `stopped following the logs: ${messageOf(error)}`))
+      .catch((error: unknown) => this.#notice(`stopped following the logs: ${messageOf(error)}`))
       .finally(() => {
         this.#over.abort();
         this.#merger.close();
@@ -70,6 +76,10 @@ export class LogSearch {
     // Each node sends its own tail, so the oldest lines of the merged result are surplus.
     let counted = 0;
     for await (const batch of this.#merger.batches(this.#signal)) {
+      if (this.#selection.onlyListed) {
+        yield await this.#ofListedTasks(batch);
+        continue;
+      }
       const surplus = this.#searches.reduce((sum, { count }) => sum + count, 0) - this.#options.tail;
       const isShown = ({ isCounted, task }: LogLine) =>
         !isCounted || counted++ >= surplus || this.#ownTail.has(task?.taskId ?? "");
@@ -79,12 +89,32 @@ export class LogSearch {
     }
   }
 
+  /** Nodes also send the lines of containers that are about to be removed, and 0.7.0 those of all retained logs. */
+  async #ofListedTasks(batch: [LogLine, LogSource][]): Promise<[LogLine, string][]> {
+    const lines: [LogLine, string][] = [];
+    for (const [line, source] of batch) {
+      const id = line.task?.taskId;
+      if (id !== undefined && !this.#listed.has(id)) {
+        // A task may run before this manager has applied its creation.
+        const { cluster } = this.#context;
+        const latest = await cluster.view({ linearizable: true }).catch(unless("no_leader", "timeout"));
+        const task = (latest ?? (await cluster.view())).task(id);
+        this.#listed.set(id, task && taskDetails(task));
+      }
+      const details = id === undefined ? source.details : this.#listed.get(id);
+      if (details !== undefined) lines.push([line, details]);
+    }
+    return lines;
+  }
+
   async #watch(): Promise<void> {
     const { clock, cluster } = this.#context;
     const { follow, untilNanos } = this.#options;
     const isPast = () => untilNanos !== "0" && clock.now() > Number(untilNanos) / 1e6;
+    let interval = POLL_INTERVAL_MS.first;
     while (follow && !this.#over.signal.aborted && !this.#signal.aborted && !isPast()) {
-      await sleep(clock, POLL_INTERVAL_MS, this.#signal);
+      await sleep(clock, interval, this.#signal);
+      interval = Math.min(2 * interval, POLL_INTERVAL_MS.longest);
       const view = await cluster.view();
       // all lines of later tasks are new
       this.#ask(view, -1);
@@ -94,17 +124,21 @@ export class LogSearch {
 
   /** Queries the nodes that have not been queried yet. */
   #ask(view: ClusterView, tail: number): void {
-    const tasks = Map.groupBy(this.#selection.tasks(view), ({ nodeId }) => nodeId);
+    const { onlyListed } = this.#selection;
+    const listed = this.#selection.tasks(view).filter((task) => !onlyListed || hasLogs(task));
+    if (onlyListed)
+      for (const task of listed) this.#listed.getOrInsertComputed(task.id, () => taskDetails(task));
+    const tasks = Map.groupBy(listed, ({ nodeId }) => nodeId);
     for (const node of view.nodes()) {
       if ((this.#selection.nodeId ?? node.id) !== node.id) continue;
       const own = tasks.get(node.id) ?? [];
-      if (!this.#nodes.has(node.id)) this.#askNode(node, own, tail);
+      if (!this.#nodes.has(node.id) && (own.length > 0 || !onlyListed)) this.#askNode(node, own, tail);
     }
   }
 
   #askNode(node: Node, tasks: Task[], tail: number): void {
     const { clock, cluster } = this.#context;
-    const notice = (text: string) => this.#notice(node.id, `node ${hostnameOf(node)} ${text}`);
+    const notice = (text: string) => this.#notice(`node ${hostnameOf(node)} ${text}`, node.id, tasks[0]);
     this.#nodes.add(node.id);
     const { stdout, stderr, sinceNanos, untilNanos, follow } = this.#options;
     const request: SearchLogsRequest = {
@@ -113,7 +147,8 @@ export class LogSearch {
       selectors: this.#selection.selectors,
       pattern: this.#pattern,
       tail: tail < 0 ? undefined : tail,
-      ownTail: tasks.map(({ id }) => id).filter((id) => this.#ownTail.has(id)),
+      ownTail: tasks.map(({ id }) => id).filter((id) => this.#selection.onlyListed || this.#ownTail.has(id)),
+      skipOtherKept: this.#selection.onlyListed === true,
     };
     const search = new NodeSearch({
       ...{ clock, request, notice },
@@ -134,9 +169,12 @@ export class LogSearch {
   }
 
   /** Uses a separate source, since the notice's time is later than that of the node's next lines. */
-  #notice(nodeId: string, text: string): void {
+  #notice(text: string, nodeId = "", task?: Task): void {
     const now = this.#context.clock.now();
-    const source = this.#merger.add(`com.docker.swarm.node.id=${encodeURIComponent(nodeId)}`);
+    // Docker's client needs a task for each line.
+    const ofTask =
+      this.#selection.onlyListed && (task ? taskDetails(task) : [...this.#listed.values()].findLast(Boolean));
+    const source = this.#merger.add(ofTask || `com.docker.swarm.node.id=${encodeURIComponent(nodeId)}`);
     const line = `[creel: ${text.replaceAll("\n", " ")}]\n`;
     void source.push([{ time: timeAt(now), stream: 2, text: Buffer.from(line) }], now);
     source.end();

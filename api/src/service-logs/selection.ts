@@ -23,6 +23,8 @@ export interface LogSelection {
   isOver(view: ClusterView): boolean;
   /** The only node that can have such logs; undefined: any. */
   nodeId?: string;
+  /** Leaves out the retained logs of other tasks: Docker's client looks up the task of each line, and fails without it. */
+  onlyListed?: boolean;
 }
 
 /** A service, or one of its slots. */
@@ -63,6 +65,20 @@ export function selectLogs(view: ClusterView, stack: string, names: string[]): L
     selectors: [{ stack }, ...deployed.map(({ id }) => ({ serviceId: id }))],
     isOver: (latest) => !latest.services().some(isOfStack) && selection.isOver(latest),
   };
+}
+
+/** The tasks of a service that the cluster lists, as in Docker's API. */
+export function listedTasksOf(view: ClusterView, service: Service): LogSelection {
+  const selection = ofServices(view, [{ name: service.spec.name, service }], undefined);
+  return { ...selection, selectors: [{ serviceId: service.id }], onlyListed: true };
+}
+
+/** One task, as in Docker's API. */
+export const listedTask = (task: Task): LogSelection => ({ ...ofTask(task), onlyListed: true });
+
+/** Whether the task has, or had, a container. */
+export function hasLogs({ nodeId, status: { state } }: Task): boolean {
+  return nodeId !== "" && state >= TaskState.TASK_STATE_STARTING && state <= TaskState.TASK_STATE_FAILED;
 }
 
 /** Whether the task may still write lines. */

@@ -42,18 +42,19 @@ describe("a manager serves", () => {
   ]);
   const whole = {
     features: { sites, ...Object.fromEntries(others) },
-    ...{ why: async () => ({ causes: [] }), taskLogs() {}, connectToTask() {}, connectToVolume() {} },
+    ...{ why: async () => ({ causes: [] }), searchLogs() {}, connectToTask() {}, connectToVolume() {} },
   };
   const any = undefined as never;
   const callAny = (feature: object, method: string): unknown => Reflect.get(feature, method)();
+  const logsOf = (serviceId: string) => ({ selectors: [{ serviceId }] }) as never;
   type Row = [what: string, call: (manager: ManagerBackend) => unknown, allowed: string];
   const ROWS: Row[] = [
     ["why of their service", (m) => m.why("service", "shop_web"), "viewer deployer"],
     ["why of another's", (m) => m.why("service", "blog_web"), "viewer"],
     ["why of their task", (m) => m.why("task", "shop_web"), "viewer deployer"],
     ["why of another's task", (m) => m.why("task", "blog_web"), "viewer"],
-    ["their task's logs", (m) => m.taskLogs({ taskId: "shop_root" } as never, signal), "viewer deployer"],
-    ["another task's logs", (m) => m.taskLogs({ taskId: "blog_web" } as never, signal), "viewer"],
+    ["their service's logs", (m) => m.searchLogs(logsOf("shop_root"), signal), "viewer deployer"],
+    ["another service's logs", (m) => m.searchLogs(logsOf("blog_web"), signal), "viewer"],
     ["exec in their task", (m) => m.connectToTask("shop_web"), "deployer"],
     ["exec in a privileged task", (m) => m.connectToTask("shop_root"), ""],
     ["exec in another's task", (m) => m.connectToTask("blog_web"), ""],
@@ -87,7 +88,6 @@ describe("a manager serves", () => {
   it("no deployer a task that does not exist", async () => {
     const manager = await managerFor(DEPLOYER, whole);
     assert.throws(() => manager.connectToTask("gone"), { code: "no_such_task" });
-    assert.throws(() => manager.taskLogs({ taskId: "gone" } as never, signal), { code: "no_such_task" });
   });
 
   it("a deployer only the volumes, backups and failovers of their stack", async () => {

@@ -21,7 +21,9 @@ import {
   NetworksService,
   VolumesService,
 } from "@creel/shared/gen/engine/v1/engine.ts";
+import { LogRecord } from "@creel/shared/gen/engine/v1/logs.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
+import { frame } from "../../src/http/stdcopy.ts";
 import type { ClusterBackend, EngineBackend, MembershipBackend } from "../../src/mod.ts";
 
 const SERVICES = {
@@ -79,16 +81,19 @@ export class Recorder {
     get: (_target, name) => {
       if (name === "requireManager") return async () => this.cluster;
       if (name === "features") return new Proxy({}, { get: () => this.cluster });
-      if (name === "taskLogs")
+      if (name === "searchLogs")
         return (...args: unknown[]) => {
           this.#calls.push([name, args]);
           return (async function* () {
-            yield { data: Buffer.from("x\n"), raw: true };
+            yield record(LogRecord.LOG_RECORD_TASK, "x x x.1.x");
+            yield record(LogRecord.LOG_RECORD_STDOUT, "x\n");
+            yield record(LogRecord.LOG_RECORD_END, "");
           })();
         };
-      // the service is removed as soon as its logs were read, which ends them
-      const isRead = () => this.#calls.some((call) => (call as unknown[])[0] === "taskLogs");
-      if (name === "view") return async () => ({ ...view, service: () => (isRead() ? undefined : service) });
+      // the service and its task are removed as soon as their logs were read, which ends them
+      const isRead = () => this.#calls.some((call) => (call as unknown[])[0] === "searchLogs");
+      const removed = { service: () => undefined, task: () => undefined, tasksOfService: () => [] };
+      if (name === "view") return async () => ({ ...view, ...(isRead() && removed) });
       const known = CLUSTER[name as string];
       // the object is no promise
       if (known || name === "then") return known;
@@ -116,6 +121,10 @@ export class Recorder {
     }),
   } as unknown as Builder;
 }
+
+const record = (kind: LogRecord, text: string) => ({
+  data: frame(kind, Buffer.from(`2026-01-01T00:00:00.000000000Z ${text}`)),
+});
 
 async function* untilAborted(signal: AbortSignal): AsyncGenerator<never> {
   await once(signal, "abort");

@@ -19,7 +19,7 @@ import {
 } from "@creel/shared";
 import { type LostAddress, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
-import { type AddressLease, changeRole, Reconciler, Shutdown, type Worker } from "@creel/worker";
+import { type AddressLease, changeRole, Reconciler, Shutdown, searchLogs, type Worker } from "@creel/worker";
 import { HighMemory } from "../usage/high-memory.ts";
 import { canStartManagerHere, lostAddress, managerMoved } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
@@ -336,6 +336,7 @@ export class Member {
       logger: logger.child({ part: "manager" }),
       raft: { encryptionKey: this.#raftKey, reserveBytes: RESERVE_BYTES },
       proxies: () => this.#dependencies.registry(),
+      searchOwnLogs: (request, signal) => searchLogs(this.#dependencies.engine, request, signal),
       onProposed: this.#dependencies.onProposed,
     });
     this.#manager = manager;

@@ -138,7 +138,7 @@ describe("nodes that are lost, disconnected and return", () => {
       await loseNode4();
       await restartNode4();
       await until("its new task is followed", async () => tasksOfNode4(followed) === earlier + 1);
-      assert.match(followed, /^\[creel: log lines of tasks on node node4 are missing here: .*\]$/m);
+      assert.match(followed, /^\[creel: node node4 did not return its logs: .*\]$/m);
     } finally {
       follower.kill();
     }
@@ -199,7 +199,7 @@ describe("nodes that are lost, disconnected and return", () => {
     recordTime("service logs ends after a node is lost", await logsTook, 8000);
     const shown = [...new Set(stdout.match(/^node\d/gm))].sort();
     assert.deepEqual([code, shown], [0, ["node1", "node2", "node3"]]);
-    assert.match(stderr, /^\[creel: log lines of tasks on node node4 are missing here: cannot reach .*\]\n$/);
+    assert.match(stderr, /^\[creel: node node4 did not return its logs: cannot reach .*\]\n$/);
     recordTime("a lost node's replicas run after its heartbeat expires", after, 10_000);
     recordTime("requests fail after a node is marked down", Math.max(0, traffic.failedFor - detected), 3000);
     await until("no request fails", async () => (await sendRequests(hosts("node4"), PORT, 20)).failed === 0);

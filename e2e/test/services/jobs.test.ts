@@ -30,7 +30,7 @@ describe("jobs", () => {
     for (const line of done) assert.match(line, / Complete /);
     const stdout = await until("both nodes answer", async () => {
       const logs = await cli().run(["service", "logs", "--raw", "count"]);
-      return !logs.stderr.includes("are missing here") && logs.stdout;
+      return !logs.stderr.includes("did not return its logs") && logs.stdout;
     });
     assert.equal(stdout.trim().split("\n").length, 10, "what they printed is kept");
   });

@@ -1,4 +1,5 @@
 import type { Clock, Logger, Millis, Random } from "@creel/shared";
+import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import type { IdentitySource, NodeServer } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
 import type { Proxies } from "../cluster/outbound.ts";
@@ -39,6 +40,8 @@ export interface ManagerOptions {
   >;
   /** The current settings for connections to the Internet. */
   proxies?: () => Proxies;
+  /** Reads the logs of this node without a connection to its port. */
+  searchOwnLogs?: (request: SearchLogsRequest, signal: AbortSignal) => AsyncIterable<{ data: Uint8Array }>;
   /** Replacements for the real dependencies. */
   dependencies?: Partial<ManagerDependencies>;
 }

@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
 import { isCreelError, systemClock } from "@creel/shared";
-import {
-  type Chunk,
-  NodeStreamsService,
-  type TaskLogsRequest,
-} from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Chunk, NodeStreamsService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
 import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { ClusterEvent, Manager } from "../../src/mod.ts";
@@ -16,6 +13,8 @@ import { replicated } from "../harness/specs.ts";
 describe("what a manager reports to users", () => {
   let cluster: TestCluster;
   let agent: TestAgent | undefined;
+  /** The connection on which the node does not answer. */
+  let deadPeer = "";
   let server: ClusterServer | undefined;
 
   before(async () => {
@@ -25,14 +24,15 @@ describe("what a manager reports to users", () => {
     server.add(
       NodeStreamsService,
       {
-        logs: (call: ServerWritableStream<TaskLogsRequest, Chunk>) => {
-          call.write({ data: Buffer.from(`log of ${call.request.taskId}\n`), raw: true });
-          if (!call.request.options?.follow) call.end();
+        logs: (call: { end(): void }) => call.end(),
+        searchLogs: (call: ServerWritableStream<SearchLogsRequest, Chunk>) => {
+          if (call.getPeer() === deadPeer) return;
+          call.write({ data: Buffer.from(call.getPeer()), raw: false });
+          call.end();
         },
-        searchLogs: (call: { end(): void }) => call.end(),
         api: (call: { end(): void }) => call.end(),
       },
-      { logs: [NodeRole.NODE_ROLE_MANAGER], searchLogs: [], api: [] },
+      { logs: [], searchLogs: [NodeRole.NODE_ROLE_MANAGER], api: [] },
     );
     const port = await server.listen("127.0.0.1:0");
     agent = new TestAgent(identity, cluster.addrs(), 1, port);
@@ -65,25 +65,23 @@ describe("what a manager reports to users", () => {
     );
   }
 
-  it("a task's log from its node, through any manager", async () => {
-    const [follower] = cluster.followers();
-    const { manager } = follower!;
-    const task = await runService(manager);
-    const chunks: string[] = [];
-    const request = { taskId: task.id, options: undefined };
-    for await (const { data } of manager.taskLogs(request, new AbortController().signal)) {
-      chunks.push(Buffer.from(data).toString());
-    }
-    assert.deepEqual(chunks, [`log of ${task.id}\n`]);
-    await assert.rejects(
-      async () => {
-        for await (const _ of manager.taskLogs(
-          { taskId: "none", options: undefined },
-          new AbortController().signal,
-        ));
-      },
-      (error) => isCreelError(error, "no_such_task"),
-    );
+  it("a node's logs through any manager, on a new connection if the last one has become silent", async () => {
+    const { manager } = cluster.followers()[0]!;
+    await runService(manager);
+    const read = async (nodeId: string) => {
+      const chunks = manager.searchLogs(SearchLogsRequest.create({ nodeId }), new AbortController().signal);
+      return (await Array.fromAsync(chunks)).map(({ data }) => Buffer.from(data).toString()).join();
+    };
+    await until("a connection is used twice", async () => {
+      const first = await read(agent!.id);
+      if (first !== (await read(agent!.id))) return false;
+      deadPeer = first;
+      return true;
+    });
+    const peer = await read(agent!.id);
+    assert.match(peer, /127\.0\.0\.1:\d+$/);
+    assert.notEqual(peer, deadPeer);
+    await assert.rejects(read("none"), (error) => isCreelError(error, "no_such_node"));
   });
 
   it("changes as events, with the old and new values", async () => {

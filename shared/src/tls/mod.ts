@@ -8,6 +8,7 @@ export {
   leaderOf,
   openClient,
 } from "./client.ts";
+export { ConnectionPool } from "./connection-pool.ts";
 export { type ExpectedPeer, oneWayTlsCredentials, unverifiedCredentials } from "./credentials.ts";
 export { Guests } from "./guests.ts";
 export {

@@ -1,5 +1,5 @@
 import { connect, type Socket } from "node:net";
-import type { Duplex } from "node:stream";
+import { addAbortSignal, type Duplex } from "node:stream";
 import { CreelError, type Logger, messageOf, toGrpc, unless } from "@creel/shared";
 import { byteStream } from "@creel/shared/byte-stream";
 import type {
@@ -81,6 +81,20 @@ export function nodeStreams(
   };
 }
 
+/** Streams the records of a search of this node's logs, until `signal` aborts. */
+export async function* searchLogs(
+  client: EngineClient,
+  request: SearchLogsRequest,
+  signal: AbortSignal,
+): AsyncGenerator<{ data: Uint8Array }> {
+  const socket = await open((await client.containers.searchLogs(request)).socket);
+  try {
+    for await (const data of addAbortSignal(signal, socket)) yield { data };
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
 /** Copies bytes in both directions until both connections are closed. */
 export function join(a: Duplex, b: Duplex): void {
   for (const [from, to] of [
@@ -97,6 +111,7 @@ export function join(a: Duplex, b: Duplex): void {
   }
 }
 
+/** Answers managers of 0.7.0, which ask for each task separately. */
 async function sendLogs(
   client: EngineClient,
   nodeId: string,

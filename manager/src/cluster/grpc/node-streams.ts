@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import { CreelError, createPromiseClient, type PromiseClient } from "@creel/shared";
+import { CreelError, createPromiseClient, isCreelError, type PromiseClient } from "@creel/shared";
 import { byteStream } from "@creel/shared/byte-stream";
 import {
   type Chunk,
@@ -7,13 +7,18 @@ import {
   type NodeStreamsServer,
   NodeStreamsService,
 } from "@creel/shared/gen/cluster/v1/control.ts";
-import { connect } from "@creel/shared/tls";
+import { ConnectionPool, connect } from "@creel/shared/tls";
+import { type Client, connectivityState } from "@grpc/grpc-js";
 import type { StoreView } from "../../state/store/mod.ts";
 import type { CoreContext } from "../context.ts";
 import { nodeAddress } from "./addresses.ts";
 
 /** How long a node may take to answer. After that, keepalive pings detect its loss. */
 const CONNECT_TIMEOUT_MS = 3000;
+/** How long an open connection may be silent before a new one is tried. */
+const REUSE_TIMEOUT_MS = 1000;
+
+type StreamCall = (calls: PromiseClient<NodeStreamsServer>, signal: AbortSignal) => AsyncIterable<Chunk>;
 
 /** The id of the task's node; empty if it has none yet. */
 export function nodeOfTask(view: StoreView, id: string): string {
@@ -40,16 +45,53 @@ export function connectToApi(
   return connection;
 }
 
-/** Makes a streaming call on a connection of its own. */
-export async function* streamFromNode(
-  { replica, identity }: CoreContext,
-  nodeId: string,
-  call: (calls: PromiseClient<NodeStreamsServer>) => AsyncIterable<Chunk>,
-): AsyncGenerator<Chunk> {
-  const addr = requireAddress(replica.view(), nodeId);
-  using client = connect(NodeStreamsClient, addr, identity, { nodeId });
-  await waitForConnection(client, addr);
-  yield* call(createPromiseClient(client, NodeStreamsService, addr, 0));
+/**
+ * Makes streaming calls to nodes. They share connections with each other, since a TLS handshake takes longer than a short log,
+ * but not with other calls, which must not wait behind a long one.
+ */
+export class NodeStreams {
+  readonly #context: CoreContext;
+  readonly #pool: ConnectionPool;
+
+  constructor(context: CoreContext) {
+    this.#context = context;
+    this.#pool = new ConnectionPool(context.clock);
+  }
+
+  /** `call` must be answered with a first chunk at once. It is repeated if an open connection turns out to be dead. */
+  async *read(nodeId: string, call: StreamCall, signal: AbortSignal): AsyncGenerator<Chunk> {
+    const { replica, identity, clock } = this.#context;
+    const addr = requireAddress(replica.view(), nodeId);
+    // a connection keeps the certificate of its handshake
+    const key = [addr, nodeId, identity.current().certificate].join(" ");
+    for (let isFirst = true; ; isFirst = false) {
+      const { client, reset, release } = this.#pool.lease(key, () =>
+        connect(NodeStreamsClient, addr, identity, { nodeId }),
+      );
+      const silent = new AbortController();
+      const wasOpen = client.getChannel().getConnectivityState(false) === connectivityState.READY;
+      let probation = isFirst && wasOpen ? clock.after(REUSE_TIMEOUT_MS, () => silent.abort()) : undefined;
+      try {
+        await waitForConnection(client, addr);
+        const calls = createPromiseClient<NodeStreamsServer>(client, NodeStreamsService, addr, 0);
+        for await (const chunk of call(calls, AbortSignal.any([signal, silent.signal]))) {
+          if (silent.signal.aborted) break;
+          probation?.cancel();
+          probation = undefined;
+          yield chunk;
+        }
+        if (!silent.signal.aborted) return;
+        reset();
+      } catch (error) {
+        if (!isCreelError(error, "remote_unreachable")) throw error;
+        reset();
+        if (!probation) throw error;
+      } finally {
+        probation?.cancel();
+        release();
+      }
+    }
+  }
 }
 
 function requireAddress(view: StoreView, nodeId: string): string {
@@ -59,7 +101,7 @@ function requireAddress(view: StoreView, nodeId: string): string {
   return addr;
 }
 
-function waitForConnection(client: NodeStreamsClient, addr: string): Promise<void> {
+function waitForConnection(client: Client, addr: string): Promise<void> {
   return new Promise((resolve, reject) => {
     client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) => {
       const message = `no response within ${CONNECT_TIMEOUT_MS / 1000} seconds`;

@@ -17,6 +17,8 @@ const MAX_UNUSED: usize = 8;
 const BLOCK: usize = 64 << 10;
 /// Longer than any entry of any driver.
 const WINDOW: u64 = 256 << 10;
+/// Enough for a short tail.
+const FIRST_WINDOW: u64 = 4 << 10;
 
 /// An open file of a log.
 struct LogFile {
@@ -266,19 +268,20 @@ fn count(file: &mut LogFile, driver: LogDriver, most: u64) -> io::Result<(u64, u
 /// Like `tail_of`, for an uncompressed file, which is read from its end.
 fn tail_of_plain(file: &mut File, driver: LogDriver, wanted: u64) -> io::Result<(u64, u64)> {
     let size = file.metadata()?.len();
-    let mut window = Vec::new();
+    let (mut window, mut length) = (Vec::new(), FIRST_WINDOW);
     let (mut from, mut end, mut found) = (size, size, 0);
     while found < wanted && end > 0 {
-        // The window starts well before `end`, or at the start of the file.
-        if from > 0 && end - from < WINDOW / 2 {
-            from = end.saturating_sub(WINDOW);
-            window.resize((end - from) as usize, 0);
-            file.seek(SeekFrom::Start(from))?;
-            file.read_exact(&mut window)?;
-        }
         let bytes = &window[..(end - from) as usize];
         match last(driver, bytes) {
             Some(start) => (end, found) = (from + start as u64, found + 1),
+            // The entry may begin before the window.
+            None if from > 0 && end - from < WINDOW / 2 => {
+                from = end.saturating_sub(length);
+                length = WINDOW.min(length * 8);
+                window.resize((end - from) as usize, 0);
+                file.seek(SeekFrom::Start(from))?;
+                file.read_exact(&mut window)?;
+            }
             // The first line has no line before it.
             None if from == 0 && driver != LogDriver::Local && bytes.ends_with(b"\n") => {
                 (end, found) = (0, found + 1);

@@ -13,7 +13,7 @@ const MAX_ENTRY_LENGTH: usize = 16 << 10;
 /// Longer lines stay split.
 const MAX_LINE: usize = 1 << 20;
 /// How many entries from the end are tried as a start, before a log is read from its beginning to find a time.
-const TAIL_GUESSES: [i64; 2] = [256, 65_536];
+const TAIL_GUESSES: [i64; 5] = [16, 128, 1024, 8192, 65_536];
 
 /// One line of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -75,21 +75,22 @@ impl Search {
     /// Sends the result in the background, until it is complete or the client has gone.
     pub fn start(self, stream: UnixStream) -> io::Result<()> {
         stream.set_nonblocking(false)?;
+        std::thread::Builder::new()
+            .name("search-logs".into())
+            .spawn(move || self.run(stream))?;
+        Ok(())
+    }
+
+    fn run(self, stream: UnixStream) {
         let mut context = Context {
             kept: self.kept,
             filter: self.filter,
             unpacker: Default::default(),
             output: Output::new(stream),
         };
-        let run = move || {
-            if let Err(error) = self.selection.send(&mut context) {
-                tracing::debug!(%error, "the client of a search of logs has gone");
-            }
-        };
-        std::thread::Builder::new()
-            .name("search-logs".into())
-            .spawn(run)?;
-        Ok(())
+        if let Err(error) = self.selection.send(&mut context) {
+            tracing::debug!(%error, "the client of a search of logs has gone");
+        }
     }
 }
 
@@ -97,6 +98,10 @@ impl Selection {
     fn send(mut self, context: &mut Context) -> io::Result<()> {
         let began = now_nanos();
         let (mut logs, unreadable) = self.find_new(Some(&context.kept));
+        if self.request.skip_other_kept {
+            let own: HashSet<&String> = self.request.own_tail.iter().collect();
+            logs.retain(|log| own.contains(&log.origin.task_id) || context.kept.place(&log.id).is_none());
+        }
         context.output.note(LogRecord::Found, self.known.len())?;
         context.output.flush()?;
         let mut followers = Vec::new();

@@ -4,12 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
 
+use super::filter::Filter;
 use super::reader::{Context, Reader};
 use crate::logs::kept::{Place, TaskLog};
-use crate::logs::lines::Lines;
+use crate::logs::lines::{Line, Lines};
 
-/// How many entries more than the wanted lines are tried first, as a long line has several.
-const EXTRA_ENTRIES: usize = 256;
+/// How many entries more than the wanted lines are tried in turn: a long line has several, and others may lie between them.
+const EXTRA_ENTRIES: [usize; 3] = [0, 512, 16_384];
+/// The first line of each stream may have begun before the entries that are read.
+const PARTIAL_LINES: usize = 2;
 
 /// The lines of a log between two times.
 pub struct Part {
@@ -67,11 +70,7 @@ pub fn cut(context: &mut Context, parts: &mut [Part], tail: usize) -> io::Result
         if part.last < latest.floor() {
             break;
         }
-        let guess = if matches_all {
-            start_of_tail(part, tail)
-        } else {
-            None
-        };
+        let guess = start_of_tail(part, &context.filter, tail);
         let first = part.first.max(latest.floor()).max(guess.unwrap_or(i64::MIN));
         let mut reader = Reader::new(part.log.clone(), first..=part.last, matches_all.then_some(tail));
         while let Some(time) = reader.peek(context)? {
@@ -91,19 +90,31 @@ pub fn cut(context: &mut Context, parts: &mut [Part], tail: usize) -> io::Result
         })
 }
 
-/// A time after which a container's log has at least `tail` lines, if its end shows one. Errors show when the log is read.
-fn start_of_tail(part: &Part, tail: usize) -> Option<i64> {
+/// A time after which a container's log has at least `tail` wanted lines, if its end shows one. Errors show when the log is read.
+fn start_of_tail(part: &Part, filter: &Filter, tail: usize) -> Option<i64> {
     let Place::Plain(source) = &part.log.place else {
         return None;
     };
-    let mut lines = Lines::at_tail(source, (tail + EXTRA_ENTRIES) as i64).ok()?;
-    let (mut first, mut count) = (None, 0);
-    while count <= tail {
-        let has_more = lines.read(&mut |line| {
-            first = first.or(Some(line.time));
-            count += usize::from(line.time <= part.last);
-        });
-        has_more.ok()?.then_some(())?;
+    let needed = tail + PARTIAL_LINES;
+    let mut tried = None;
+    for extra in EXTRA_ENTRIES {
+        let mut lines = Lines::at_tail(source, (needed + extra) as i64).ok()?;
+        let (mut first, mut count, mut has_more) = (None, 0, true);
+        while has_more && count < needed {
+            let mut take = |line: Line| {
+                first = first.or(Some(line.time));
+                count += usize::from(line.time <= part.last && filter.takes(&line));
+            };
+            has_more = lines.read(&mut take).ok()?;
+        }
+        if count >= needed {
+            return first;
+        }
+        // The log has no earlier lines.
+        if first.is_some() && first == tried {
+            break;
+        }
+        tried = first;
     }
-    first
+    None
 }

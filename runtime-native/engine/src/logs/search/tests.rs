@@ -108,6 +108,47 @@ fn merges_running_and_kept_logs_by_time_and_applies_since_until_and_tail() {
 }
 
 #[test]
+fn skips_the_kept_logs_of_other_tasks_if_asked() {
+    let node = Node::new(1 << 30);
+    for (n, id) in (1..).zip(["old", "listed", "running"]) {
+        node.create("web", id, 0);
+        node.write(id, [line(n)]);
+    }
+    node.remove("old");
+    node.remove("listed");
+    let found = search(&node, |r| {
+        (r.skip_other_kept, r.own_tail) = (true, vec!["listed".into()])
+    });
+    assert_eq!(found, lines([2, 3]));
+}
+
+#[test]
+fn reads_only_the_end_of_a_long_log_for_its_tail() {
+    const LAST: i64 = 50_000;
+    let node = Node::new(1 << 30);
+    node.create("web", "a", 0);
+    node.write("a", (1..=LAST).map(line));
+    let size = std::fs::metadata(node.log("a")).unwrap().len();
+    for (tail, stderr) in [(10, true), (10, false), (300, true)] {
+        let containers = node.containers.lock().unwrap().clone();
+        let mut request = all();
+        (request.tail, request.stderr) = (Some(tail), stderr);
+        let search = Search::new(request, node.kept.clone(), Box::new(move || containers.clone())).unwrap();
+        let (near, far) = UnixStream::pair().unwrap();
+        let searching = std::thread::spawn(move || {
+            search.run(far);
+            let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+            let read = counters.lines().find_map(|line| line.strip_prefix("rchar: "));
+            read.unwrap().parse::<u64>().unwrap()
+        });
+        let found = Client(BufReader::new(near)).history();
+        assert_eq!(found, lines(LAST + 1 - i64::from(tail)..=LAST));
+        let read = searching.join().unwrap();
+        assert!(read < size / 2, "{read} of {size} bytes for {tail} lines");
+    }
+}
+
+#[test]
 fn a_pattern_sees_whole_single_lines_before_and_after_compression() {
     let node = Node::new(1 << 30);
     node.create("web", "a", 0);
