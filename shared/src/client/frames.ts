@@ -16,14 +16,25 @@ export async function demultiplex(
   let rest: Buffer = head ?? Buffer.alloc(0);
   /** Writes the complete frames in the buffer, and returns true at the end marker. */
   const drain = async (): Promise<boolean> => {
-    while (rest.length >= HEADER) {
-      const length = rest.readUInt32BE(4);
-      if (rest.length < HEADER + length) break;
-      if (marksEnd && rest[0] === 0) return true;
-      const target = rest[0] === 2 ? stderr : stdout;
-      await write(target, rest.subarray(HEADER, HEADER + length));
-      rest = rest.subarray(HEADER + length);
+    let at = 0;
+    const isComplete = () =>
+      rest.length >= at + HEADER && rest.length >= at + HEADER + rest.readUInt32BE(at + 4);
+    while (isComplete()) {
+      const stream = rest[at];
+      if (marksEnd && stream === 0) return true;
+      // One write for adjacent frames of a stream, since a log has a frame for each line.
+      const payloads: Buffer[] = [];
+      while (isComplete() && rest[at] === stream) {
+        const start = at + HEADER;
+        at = start + rest.readUInt32BE(at + 4);
+        payloads.push(rest.subarray(start, at));
+      }
+      await write(
+        stream === 2 ? stderr : stdout,
+        payloads.length === 1 ? payloads[0]! : Buffer.concat(payloads),
+      );
     }
+    rest = rest.subarray(at);
     return false;
   };
   if (await drain()) return;
