@@ -82,7 +82,11 @@ export const everyday: Bench = {
     for (const row of rows) {
       const samples = await interleave(rounds, {
         creel: () => sample(row, ours),
-        dockerd: () => sample(row, theirs),
+        dockerd: () =>
+          sample(row, theirs).catch((error: Error) => {
+            log(`${row.id}: dockerd has failed, and is tried again: ${error.message}`);
+            return sample(row, theirs);
+          }),
       }).catch((error: Error) => {
         throw new Error(`${row.id}: ${error.message}`, { cause: error });
       });

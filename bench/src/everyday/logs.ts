@@ -58,20 +58,16 @@ function read(part: string, writer: Writer, tail: number | "all", work: Work, cl
     clients,
     async run(side, client) {
       await written(side, writer);
-      const script = `$cli ${command} ${writer.name}`;
-      // dockerd often leaves a long service log open after its last line.
-      const untilLastLine = `exec < <(exec ${script}); head -n ${TASKS * writer.lines}; kill $! || :`;
-      const isLong = writer === REMOTE && tail === "all";
       const { ms, output } = await (client === "REST"
         ? side.get(pathOf(writer, tail))
-        : side.sh(isLong ? untilLastLine : script, client));
+        : side.sh(`$cli ${command} ${writer.name}`, client));
       check(output, writer, tail === "all" ? writer.lines : tail);
       return ms;
     },
   };
 }
 
-/** The logs of containers and of services. */
+/** The logs of containers and of services. No row reads thousands of a service's lines, at which dockerd stalls for good. */
 export const logs: Operation[] = [
   read("logs.small", SHORT, "all", "client", ["docker", "REST"]),
   read("logs.tail", LONG, 100, "daemon", ALL_CLIENTS),
@@ -79,5 +75,4 @@ export const logs: Operation[] = [
   read("service-logs.small", QUIET, "all", "client", ["docker", "REST"]),
   read("service-logs.tail", CHATTY, 10, "daemon", ALL_CLIENTS),
   read("service-logs.remote-tail", REMOTE, 10, "daemon", ALL_CLIENTS),
-  read("service-logs.remote-all", REMOTE, "all", "stream", ["docker"]),
 ];
