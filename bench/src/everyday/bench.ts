@@ -19,7 +19,7 @@ import { streams } from "./streams.ts";
 
 const MEAN_GOAL: Goal = { of: "value", atMost: 0.35 };
 /** A short operation is repeated for about so long, or so often, and its median is one sample. */
-const SAMPLE_MS = 150;
+const SAMPLE_MS = 100;
 const MAX_REPEATS = 25;
 
 async function sample(row: Row, side: Side): Promise<number> {
@@ -27,6 +27,8 @@ async function sample(row: Row, side: Side): Promise<number> {
   // The first run may have prepared inputs.
   const until = performance.now() + SAMPLE_MS - times[0]!;
   while (performance.now() < until && times.length < MAX_REPEATS) times.push(await row.run(side));
+  // Waits for the files of removed images to be deleted, which would disturb the next sample.
+  await side.get("/system/df?type=image");
   return median(times);
 }
 
