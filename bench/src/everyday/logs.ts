@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { poll } from "../cluster.ts";
 import { logLine, MANY_LINES } from "./inputs.ts";
-import { ALL_CLIENTS, type Client, COMMANDS, type Operation, type Work } from "./operation.ts";
-import type { Place, Side } from "./side.ts";
+import { ALL_CLIENTS, COMMANDS, type Operation, type Work } from "./operation.ts";
+import type { Client, Place, Side } from "./side.ts";
 
 const TASKS = 4;
 const TASK_LINES = 50_000;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { timeOf } from "../measure.ts";
-import { ALL_CLIENTS, type Client, type Operation, query } from "./operation.ts";
-import type { Side } from "./side.ts";
+import { ALL_CLIENTS, type Operation, query } from "./operation.ts";
+import type { Client, Side } from "./side.ts";
 
 const MANY = 100;
 const LARGE_SECRET = 400_000;

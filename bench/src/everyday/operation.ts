@@ -1,9 +1,6 @@
 import assert from "node:assert/strict";
 import type { Goal } from "../measure.ts";
-import type { Side } from "./side.ts";
-
-/** What calls an operation. dockerd's side of a row with `creel` uses `docker`. */
-export type Client = "docker" | "creel" | "REST";
+import type { Client, Side } from "./side.ts";
 
 /** What a row's time is spent on. It follows from the kind of operation, never from a result. */
 export const GOALS = {

@@ -6,11 +6,13 @@ import { Rest } from "../../../tools/src/rest.ts";
 import { root } from "../../../tools/src/root.ts";
 import { poll, type Task, tasksOf } from "../cluster.ts";
 import type { Inputs } from "./inputs.ts";
-import type { Client } from "./operation.ts";
 
 const LIMIT_MS = 120_000;
 /** The script of a container that waits, and stops at once. */
 export const IDLE = "trap exit TERM; : > /tmp/ready; sleep 100000 & wait";
+
+/** What calls an operation. dockerd's side of a row with `creel` uses `docker`. */
+export type Client = "docker" | "creel" | "REST";
 
 /** The manager that clients use, or the worker. */
 export type Place = "local" | "remote";

@@ -1,6 +1,6 @@
 import { type Input, MANY_FILES } from "./inputs.ts";
-import { type Client, COMMANDS, type Operation, type Work } from "./operation.ts";
-import type { Side } from "./side.ts";
+import { COMMANDS, type Operation, type Work } from "./operation.ts";
+import type { Client, Side } from "./side.ts";
 
 /** A transfer of an input. Its scripts can use the containers `idle` and `other`. */
 interface Transfer {
