@@ -111,6 +111,15 @@ describe("the image store", () => {
     assert.match((await own.fails("image", "verify", "nope")).stderr, /No such image: nope:latest/);
   });
 
+  it("has deleted the files of a large removed image when it reports its disk usage", async () => {
+    const files = Array.from({ length: 1500 }, (_, n) => ({ path: `f${n}`, content: Buffer.alloc(3000, n) }));
+    await load(await buildImage({ tag: "large:1", files, cmd: ["/x"] }));
+    assert.match(await cli.ok("rmi", "large:1"), /^Deleted: /m);
+    await cli.ok("system", "df");
+    const driver = await cli.ok("info", "--format", "{{.Driver}}");
+    assert.deepEqual(readdirSync(join(fixture.lab.dir, "node1/data", driver, "staging")), []);
+  });
+
   it("reports the space that prune frees, with shared layers counted once", async () => {
     await load(busybox);
     await cli.ok("run", "--name", "user", "busybox", "true");
