@@ -1,4 +1,4 @@
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -35,12 +35,13 @@ pub(crate) enum Input {
 }
 
 impl Client {
-    /// `folder` is the directory for output that the client has not read yet.
+    /// `folder` is the directory for output that the client has not read yet. Without one, the process waits for the
+    /// client as it would for the reader of a pipe, however long.
     pub(crate) fn new(
         socket: OwnedFd,
         request: AttachRequest,
         framed: bool,
-        folder: PathBuf,
+        folder: Option<PathBuf>,
     ) -> io::Result<Self> {
         socket::set_nonblocking(&socket)?;
         let input_ended = !request.stdin;
@@ -67,12 +68,24 @@ impl Client {
         if self.gone || !wanted {
             return;
         }
-        if self.framed {
-            let kind = if stream == Stream::Stdout { 1 } else { 2 };
-            let [a, b, c, d] = (bytes.len() as u32).to_be_bytes();
-            self.backlog.push(&[kind, 0, 0, 0, a, b, c, d]);
+        let kind = if stream == Stream::Stdout { 1 } else { 2 };
+        let [a, b, c, d] = (bytes.len() as u32).to_be_bytes();
+        let header = [kind, 0, 0, 0, a, b, c, d];
+        let parts = [if self.framed { &header[..] } else { &[] }, bytes];
+        let mut sent = match self.backlog.is_empty() {
+            // An error is repeated when the backlog is sent.
+            true => socket::write_parts(&self.socket, &parts.map(IoSlice::new))
+                .ok()
+                .flatten()
+                .unwrap_or(0),
+            false => 0,
+        };
+        for part in parts {
+            if sent < part.len() {
+                self.backlog.push(&part[sent..]);
+            }
+            sent = sent.saturating_sub(part.len());
         }
-        self.backlog.push(bytes);
         self.flush();
     }
 
@@ -85,10 +98,15 @@ impl Client {
                     self.taken += sent;
                 }
                 Ok(None) => break,
-                Err(_) => self.gone = true,
+                // It stays until its input is read to the end, which the process may be waiting for.
+                Err(_) => {
+                    (self.request.stdout, self.request.stderr) = (false, false);
+                    self.backlog.clear();
+                    self.gone = self.input_ended;
+                }
             }
         }
-        if self.taken >= PROGRESS || !self.backlog.is_full() {
+        if self.taken >= PROGRESS || !self.backlog.is_full() || !self.backlog.may_use_a_file() {
             self.progress = Instant::now();
             self.taken = 0;
         } else if self.progress.elapsed() > STALL {
@@ -102,6 +120,11 @@ impl Client {
 
     pub(crate) fn holds_back(&self) -> bool {
         !self.gone && self.backlog.is_full()
+    }
+
+    /// Whether all of its input is data for a pipe, which need not be looked at.
+    pub(crate) fn is_piped(&self) -> bool {
+        self.framed && self.request.detach_keys.is_empty()
     }
 
     /// Reads the client's input. The keys that detach it are not passed on.

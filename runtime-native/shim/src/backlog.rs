@@ -15,7 +15,7 @@ const SPARE: u64 = 2 << 20;
 /// Output that a client has not read yet: in memory, and beyond that in an unlinked file.
 pub(crate) struct Backlog {
     memory: VecDeque<u8>,
-    folder: PathBuf,
+    folder: Option<PathBuf>,
     ring: Option<Ring>,
     /// What follows the file's content, if the disk is full.
     behind: Vec<u8>,
@@ -29,14 +29,22 @@ struct Ring {
 }
 
 impl Backlog {
-    /// An empty backlog, whose file will be in `folder`.
-    pub(crate) fn new(folder: PathBuf) -> Self {
+    /// An empty backlog, whose file will be in `folder`. Without one, it is full as soon as anything waits.
+    pub(crate) fn new(folder: Option<PathBuf>) -> Self {
         Self {
             memory: VecDeque::new(),
             folder,
             ring: None,
             behind: Vec::new(),
         }
+    }
+
+    pub(crate) fn may_use_a_file(&self) -> bool {
+        self.folder.is_some()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        *self = Self::new(self.folder.take());
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -47,6 +55,7 @@ impl Backlog {
     pub(crate) fn is_full(&self) -> bool {
         match &self.ring {
             Some(ring) => ring.room() < SPARE || !self.behind.is_empty(),
+            None if self.folder.is_none() => !self.is_empty(),
             None => self.memory.len() >= 2 * MEMORY,
         }
     }
@@ -54,7 +63,10 @@ impl Backlog {
     /// Adds bytes in any case: to memory if the file cannot take them.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         if self.ring.is_none() && self.memory.len() + bytes.len() > MEMORY {
-            self.ring = Ring::create(&self.folder).ok();
+            self.ring = self
+                .folder
+                .as_deref()
+                .and_then(|folder| Ring::create(folder).ok());
         }
         let Some(ring) = &mut self.ring else {
             return self.memory.extend(bytes);
@@ -161,7 +173,7 @@ mod tests {
     #[test]
     fn preserves_order_when_the_ring_file_wraps_around() {
         let folder = tempfile::tempdir().unwrap();
-        let mut backlog = Backlog::new(folder.path().into());
+        let mut backlog = Backlog::new(Some(folder.path().into()));
         let (mut pushed, mut taken) = (0, 0);
         let mut take = |backlog: &mut Backlog, most: u64| {
             let mut bytes = Vec::new();
@@ -191,7 +203,7 @@ mod tests {
 
     #[test]
     fn keeps_data_in_memory_if_the_file_cannot_be_written() {
-        let mut backlog = Backlog::new("/nonexistent".into());
+        let mut backlog = Backlog::new(Some("/nonexistent".into()));
         let bytes = numbers(0..50_000);
         bytes.chunks(1000).for_each(|piece| backlog.push(piece));
         assert!(backlog.is_full());

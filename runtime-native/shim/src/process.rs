@@ -9,7 +9,7 @@ use crate::socket;
 
 /// How much input may wait for the process. Clients are not read while it is full.
 const PENDING: usize = 64 << 10;
-/// How often output is read before other work gets its turn.
+/// How often a stream is read before other work gets its turn.
 const TURN: usize = 8;
 /// The most that is read from the streams of a process that has exited.
 const LAST: usize = 1 << 20;
@@ -31,7 +31,7 @@ pub(crate) struct Streams {
     pub(crate) log: Option<Log>,
     /// Whether input is closed when the first client that was attached to it disconnects.
     input_once: bool,
-    backlogs: PathBuf,
+    backlogs: Option<PathBuf>,
     pending: Vec<u8>,
     ending: bool,
     finished: bool,
@@ -39,8 +39,9 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    /// `backlogs` is the directory for output that clients have not read yet.
-    pub(crate) fn new(input_once: bool, backlogs: PathBuf) -> Self {
+    /// `backlogs` is the directory for output that clients have not read yet. An exec has none: its only client sets
+    /// the pace.
+    pub(crate) fn new(input_once: bool, backlogs: Option<PathBuf>) -> Self {
         Self {
             input_once,
             backlogs,
@@ -65,13 +66,12 @@ impl Streams {
                     .map(|fd| (fd.as_raw_fd(), libc::POLLIN)),
             );
         }
-        let room = self.pending.len() < PENDING;
         for client in &self.clients {
             let mut events = 0;
             if client.waiting() {
                 events |= libc::POLLOUT;
             }
-            if !client.input_ended && room {
+            if may_read(client, &self.pending) {
                 events |= libc::POLLIN;
             }
             // poll reports a closed socket in any case, so a client that cannot be read now is left out.
@@ -102,23 +102,29 @@ impl Streams {
         }
     }
 
-    /// Copies what can be copied without blocking.
-    pub(crate) fn pump(&mut self, buffer: &mut [u8]) {
+    /// Copies what can be copied without blocking. Returns the number of bytes of output.
+    pub(crate) fn pump(&mut self, buffer: &mut [u8]) -> usize {
         for client in &mut self.clients {
             client.flush();
         }
         if let Some(log) = &mut self.log {
             log.flush();
         }
+        let mut taken = 0;
         for _ in 0..TURN {
-            if self.clients.iter().any(Client::holds_back) || self.take_output(buffer) == 0 {
+            if self.clients.iter().any(Client::holds_back) {
                 break;
+            }
+            match self.take_output(buffer) {
+                0 => break,
+                more => taken += more,
             }
         }
         self.take_input(buffer);
         let finished = self.finished;
         self.clients
             .retain(|client| !client.gone && (!finished || client.waiting()));
+        taken
     }
 
     /// Copies the remaining output of a process that has exited. Clients stay until they have received everything.
@@ -171,15 +177,35 @@ impl Streams {
     }
 
     fn take_input(&mut self, buffer: &mut [u8]) {
+        self.write_pending();
         for client in &mut self.clients {
-            while !client.gone && !client.input_ended && self.pending.len() < PENDING {
-                match client.read(buffer, &mut self.pending) {
+            for _ in 0..TURN {
+                if !may_read(client, &self.pending) {
+                    break;
+                }
+                let size = match self.input.as_ref().filter(|_| client.is_piped()) {
+                    Some(pipe) if matches!(socket::splice(&client.socket, pipe), Ok(Some(1..))) => continue,
+                    // `splice` does not tell which side has stopped it. Reading and writing one byte does.
+                    Some(_) => 1,
+                    None => buffer.len(),
+                };
+                match client.read(&mut buffer[..size], &mut self.pending) {
                     Input::Nothing => break,
                     Input::Bytes => {}
                     Input::End => self.ending = true,
                 }
             }
         }
+        self.write_pending();
+        if self.pending.is_empty() {
+            self.pending.shrink_to(0);
+            if std::mem::take(&mut self.ending) && self.input_once && !self.terminal {
+                self.input = None;
+            }
+        }
+    }
+
+    fn write_pending(&mut self) {
         while let Some(input) = self.input.as_ref().filter(|_| !self.pending.is_empty()) {
             match socket::write(input, &self.pending) {
                 Ok(Some(sent)) => drop(self.pending.drain(..sent)),
@@ -189,12 +215,6 @@ impl Streams {
         }
         if self.input.is_none() {
             self.pending.clear();
-        }
-        if self.pending.is_empty() {
-            self.pending.shrink_to(0);
-            if std::mem::take(&mut self.ending) && self.input_once && !self.terminal {
-                self.input = None;
-            }
         }
     }
 
@@ -216,4 +236,10 @@ impl Streams {
         socket::check(unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSWINSZ, &size) })?;
         Ok(())
     }
+}
+
+/// Spliced input must not overtake what is pending. Other input is read ahead, so that detach keys work while the process is busy.
+fn may_read(client: &Client, pending: &[u8]) -> bool {
+    let limit = if client.is_piped() { 1 } else { PENDING };
+    !client.gone && !client.input_ended && pending.len() < limit
 }

@@ -23,6 +23,8 @@ const MAX_CONNECTIONS: usize = 256;
 const MAX_EXECS: usize = 512;
 const REMEMBERED_EXITS: usize = 64;
 const BUFFER: usize = 32 << 10;
+/// The capacity of a pipe. The buffer grows to it once an exec has bulk output.
+const BULK_BUFFER: usize = 64 << 10;
 /// How long a shim stays after the container's exit for clients that have not read all output.
 const LINGER: Duration = Duration::from_secs(600);
 
@@ -206,11 +208,17 @@ impl Server {
                     .for_each(|process| process.streams.hung_up(ready.fd));
             }
             self.init.streams.pump(&mut buffer);
-            self.execs
-                .values_mut()
-                .for_each(|process| process.streams.pump(&mut buffer));
-            let accepted = self.accept_connections();
+            for process in self.execs.values_mut() {
+                if process.streams.pump(&mut buffer) >= BUFFER {
+                    buffer.resize(BULK_BUFFER, 0);
+                }
+            }
             let ready = |poll: &&libc::pollfd| poll.revents != 0;
+            // `accept` allocates a socket even if nobody connects, which is too slow for each piece of a stream.
+            let accepted = match polled[..streams].iter().any(|poll| ready(&poll)) {
+                true => self.accept_connections(),
+                false => Vec::new(),
+            };
             let connections: Vec<RawFd> = polled[1..streams]
                 .iter()
                 .filter(ready)

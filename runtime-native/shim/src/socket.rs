@@ -206,6 +206,20 @@ pub(crate) fn write(fd: &OwnedFd, bytes: &[u8]) -> io::Result<Option<usize>> {
     outcome(sent)
 }
 
+/// Like [`write`], for bytes in several parts.
+pub(crate) fn write_parts(fd: &OwnedFd, parts: &[io::IoSlice<'_>]) -> io::Result<Option<usize>> {
+    // SAFETY: an IoSlice has the layout of an iovec, and the list has the length given.
+    let sent = unsafe { libc::writev(fd.as_raw_fd(), parts.as_ptr().cast(), parts.len() as i32) };
+    outcome(sent)
+}
+
+/// Moves what is available from a socket into a pipe without copying it: none if one of them is not ready, 0 at the end.
+pub(crate) fn splice(from: &OwnedFd, pipe: &OwnedFd) -> io::Result<Option<usize>> {
+    let (from, pipe, none) = (from.as_raw_fd(), pipe.as_raw_fd(), std::ptr::null_mut());
+    // SAFETY: both descriptors are open, and the call gets no memory.
+    outcome(unsafe { libc::splice(from, none, pipe, none, 1 << 20, libc::SPLICE_F_NONBLOCK) })
+}
+
 fn outcome(result: isize) -> io::Result<Option<usize>> {
     if result >= 0 {
         return Ok(Some(result as usize));

@@ -27,7 +27,7 @@ impl Server {
     }
 
     fn begin_create(&mut self) -> io::Result<()> {
-        let mut streams = Streams::new(self.request.stdin_once, self.backlogs());
+        let mut streams = Streams::new(self.request.stdin_once, Some(self.backlogs()));
         streams.log = Some(Log::open(self.request.log.clone())?);
         let (stdio, console) = self.prepare_streams(
             &mut streams,

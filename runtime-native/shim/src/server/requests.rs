@@ -180,7 +180,7 @@ impl Server {
                 "the container has {MAX_EXECS} exec'd processes already"
             )));
         }
-        let mut streams = Streams::new(true, self.backlogs());
+        let mut streams = Streams::new(true, None);
         let stdin = request.attach.as_ref().is_some_and(|attach| attach.stdin);
         let name = console_name(&request.id);
         let (stdio, console) = self

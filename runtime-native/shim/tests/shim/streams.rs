@@ -110,6 +110,36 @@ async fn a_client_that_never_reads_is_disconnected_when_its_backlog_is_full() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_exec_waits_for_a_client_that_stops_reading() {
+    let fixture = Fixture::new();
+    let container = fixture.create(&["probe", "forever"]).await.unwrap();
+    container.shim.start().await.unwrap();
+    let process = ProcessInput {
+        args: ["probe", "spam", "72000000"].map(String::from).into(),
+        ..ProcessInput::default()
+    };
+    let exec = ExecSpec {
+        id: "dump".into(),
+        process: process.build_exec(&container.spec, false).unwrap(),
+        attach: Some(both_ways()),
+    };
+    let (_, socket) = container.shim.exec(exec).await.unwrap();
+    // Longer than a client of the container itself may stall.
+    let stall = std::time::Duration::from_secs(12);
+    assert!(
+        tokio::time::timeout(stall, container.shim.wait_exec("dump"))
+            .await
+            .is_err()
+    );
+    let (stdout, _) = demultiplex(socket.unwrap()).await;
+    assert!(stdout.len() >= 72_000_000);
+    assert_eq!(container.shim.wait_exec("dump").await.unwrap().code, 0);
+    container.shim.kill(libc::SIGKILL).await.unwrap();
+    container.shim.wait().await.unwrap();
+    container.assert_nothing_left().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn terminal_with_size_and_detach_keys() {
     let fixture = Fixture::new();
     let options = Options {
