@@ -38,7 +38,11 @@ pub(crate) struct Detected<R> {
 impl<R: Read> Detected<R> {
     /// Detects the compression of a stream.
     pub(crate) fn new(stream: R) -> Result<Self> {
-        let mut stream = BufReader::with_capacity(BUFFER, Leading::new(stream));
+        Self::with_buffer(stream, BUFFER)
+    }
+
+    fn with_buffer(stream: R, capacity: usize) -> Result<Self> {
+        let mut stream = BufReader::with_capacity(capacity, Leading::new(stream));
         let head = stream
             .fill_buf()
             .map_err(|e| ImageError::reading("read archive", e))?;
@@ -85,6 +89,11 @@ impl<R: Read> Detected<R> {
 /// The uncompressed bytes of a stream that may be compressed by gzip, zstd, bzip2 or xz.
 pub fn plain<'a>(stream: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
     Detected::new(stream)?.plain()
+}
+
+/// Like [`plain`], for a stream that has a buffer already: large reads are not copied through another one.
+pub fn plain_of_buffered<'a>(stream: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
+    Detected::with_buffer(stream, 4096)?.plain()
 }
 
 /// Makes the first read return enough bytes to detect the format, also from a slow pipe.

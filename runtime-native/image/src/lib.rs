@@ -34,7 +34,7 @@ mod usage;
 mod verify;
 
 pub use add::{Loaded, NewImage};
-pub use compress::plain;
+pub use compress::{plain, plain_of_buffered};
 pub use config::{ContainerConfig, Empty, Healthcheck, History, ImageConfig, RootFs};
 pub use content::{BlobWriter, ContentStore, FinishedBlob};
 pub use error::{ErrorKind, ImageError, Result};

@@ -192,7 +192,7 @@ impl<W: Write> Archive<W> {
         mode: u32,
         size: u64,
         mtime: u64,
-        data: impl Read,
+        mut data: impl Read,
     ) -> Result<()> {
         let mut header = Header::new_ustar();
         header.set_entry_type(kind);
@@ -201,8 +201,9 @@ impl<W: Write> Archive<W> {
         header.set_gid(0);
         header.set_mtime(mtime);
         header.set_size(size);
-        self.tar
-            .append_data(&mut header, name, data)
-            .map_err(|e| ImageError::io("write archive", e))
+        let failed = |e| ImageError::io("write archive", e);
+        header.set_path(name).map_err(failed)?;
+        header.set_cksum();
+        creel_storage::write_entry(self.tar.get_mut(), &header, &mut data).map_err(failed)
     }
 }

@@ -20,6 +20,8 @@ use crate::tarstream::xattr_key;
 use crate::tree::{self, READ_DIR, entry_path};
 use crate::walk::{check_depth, open_child};
 
+const MAX_READ: u64 = 256 << 10;
+
 /// Virtual file systems of the kernel: they are archived as empty directories.
 const KERNEL: [u32; 9] = [
     0x9fa0,      // proc
@@ -283,8 +285,16 @@ impl<'a> ArchiveWriter<'a> {
                 .append_pax_extensions(extended.iter().map(|(k, v)| (k.as_str(), v.as_slice())))?;
         }
         header.set_cksum();
-        self.archive.append(&header, data)
+        write_entry(self.archive.get_mut(), &header, data)
     }
+}
+
+/// Writes a complete header and its data. [`Builder::append`] would read the data in pieces of 8 KiB.
+pub fn write_entry(out: &mut dyn Write, header: &Header, data: &mut dyn io::Read) -> io::Result<()> {
+    out.write_all(header.as_bytes())?;
+    let capacity = header.entry_size()?.min(MAX_READ) as usize;
+    let size = io::copy(&mut io::BufReader::with_capacity(capacity, data), out)?;
+    out.write_all(&[0; 512][..(size.wrapping_neg() % 512) as usize])
 }
 
 fn ustar(header: &mut Header) -> io::Result<&mut UstarHeader> {

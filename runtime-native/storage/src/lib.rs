@@ -39,7 +39,7 @@ pub mod files {
     pub use crate::walk::check_depth;
 }
 
-pub use archive::{of_the_kernel, write_archive, write_root};
+pub use archive::{of_the_kernel, write_archive, write_entry, write_root};
 pub use changes::{Change, ChangeKind};
 pub use choice::{DRIVER_NAMES, open};
 pub use copy::{copy_tree, xattrs};
