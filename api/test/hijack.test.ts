@@ -29,7 +29,10 @@ describe("attach and exec", () => {
       return reply;
     };
     engine = {
-      engine: { info: () => Promise.reject(new Error("not used")) },
+      engine: {
+        info: () => Promise.reject(new Error("not used")),
+        handOver: () => Promise.reject(new CreelError("unsupported", { message: "the bytes are relayed" })),
+      },
       containers: {
         attach: respond("attach", { socket, raw: false }),
         execInspect: respond("execInspect", { running: false, pid: 0, spec: { tty: true } }),

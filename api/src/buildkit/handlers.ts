@@ -5,6 +5,7 @@ import { LLBBridgeService } from "@creel/shared/gen/moby/buildkit/v1/frontend/ga
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import type { ApiContext } from "../context.ts";
 import { clientSocket } from "../http/client-socket.ts";
+import { flushed } from "../http/hand-over.ts";
 import { takeSocket } from "../http/hijack.ts";
 import { proxy } from "../http/proxy.ts";
 import { type RestTable, upgradeRequiredError } from "../http/rest-table.ts";
@@ -49,6 +50,7 @@ export function buildkitHandlers(rest: RestTable, context: ApiContext, targets: 
     "POST /grpc",
     "deploy:build",
     toHttp2(async () => async (client, head) => {
+      // Node's HTTP/2 takes over the handle, and aborts the process if earlier writes are pending
       await flushed(client);
       if (client.destroyed) return;
       if (head.length > 0) client.unshift(head);
@@ -90,12 +92,4 @@ async function handOver(client: Duplex, engine: Duplex, head: Buffer): Promise<v
   client.destroy();
   // the socket closes when the session ends
   engine.end(Buffer.concat(read)).resume();
-}
-
-/**
- * Resolves when the response is flushed. Node's HTTP/2 takes over the handle, and aborts the process if
- * earlier writes are pending.
- */
-function flushed(client: Duplex): Promise<void> {
-  return new Promise((resolve) => client.write("", () => resolve()));
 }

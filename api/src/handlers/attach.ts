@@ -19,7 +19,9 @@ export function attachHandlers(rest: RestTable, context: ApiContext): void {
       const hijack = await attach(context, params.id, query).catch(unless("no_such_container"));
       // clients that do not upgrade print the response body verbatim
       if (!hijack) return reply.code(404).type(RAW_STREAM).send(`No such container: ${params.id}\r\n`);
-      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, waitForHeaderRead(context, reply.raw.req));
+      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, () =>
+        waitForHeaderRead(context, reply.raw.req),
+      );
     },
   );
   rest.upgrade(
@@ -47,6 +49,9 @@ async function attach(context: ApiContext, id: string, query: Query): Promise<Hi
     stream: flag(query, "stream"),
     detachKeys: text(query, "detachKeys"),
   });
-  const engine = await connectStreamSocket(socket, new ProcessSocket());
-  return { raw, markEnd: () => withEndMark(context.engine), open: async () => engine };
+  // Earlier output is read from the log on connecting. If the container has started by then, lines are sent twice.
+  const stream = flag(query, "logs")
+    ? await connectStreamSocket(socket, new ProcessSocket())
+    : { engine: context.engine, socket };
+  return { raw, markEnd: () => withEndMark(context.engine), open: async () => stream };
 }

@@ -25,7 +25,7 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
   });
 
   rest.add("GET /containers/:id/export", "admin:container", (request, reply) =>
-    sendArchive(reply, (options) => containers.export({ id: request.params.id }, options)),
+    sendArchive(context, reply, (options) => containers.export({ id: request.params.id }, options)),
   );
 
   const stat = async (path: { id: string; path: string }, reply: FastifyReply) => {
@@ -50,14 +50,14 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
       const id = await resolveComposeName(context, params.id);
       const path = { id, path: checkPath("path", text(query, "path")) };
       await stat(path, reply);
-      await sendArchive(reply, (options) => containers.readArchive(path, options));
+      await sendArchive(context, reply, (options) => containers.readArchive(path, options));
     },
   );
 
   rest.add(
     "PUT /containers/:id/archive",
     { access: "admin:container", forwarded: true, streamsBody: true },
-    async ({ params, query, raw }, reply) => {
+    async ({ params, query }, reply) => {
       const progress = containers.writeArchive(
         {
           id: await resolveComposeName(context, params.id),
@@ -67,7 +67,7 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
         },
         { signal: disconnectSignal(reply.raw) },
       );
-      for await (const _line of receiveArchive(progress, raw));
+      for await (const _line of receiveArchive(context, reply, progress));
       return reply.code(200).send();
     },
   );

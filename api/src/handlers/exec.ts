@@ -7,8 +7,6 @@ import type { ApiContext } from "../context.ts";
 import { withEndMark } from "../http/end-mark.ts";
 import { waitForHeaderRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
-import { ProcessSocket } from "../http/process-socket.ts";
-import { connectStreamSocket } from "../http/proxy.ts";
 import { integer } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { RAW_STREAM } from "../http/stream.ts";
@@ -36,7 +34,7 @@ async function prepareExec(context: ApiContext, id: string, body: unknown): Prom
     raw: start.Tty ?? false,
     engineRaw: exec.spec?.tty ?? false,
     markEnd: () => withEndMark(context.engine),
-    open: async () => connectStreamSocket((await containers.execStart(request)).socket, new ProcessSocket()),
+    open: async () => ({ engine: context.engine, socket: (await containers.execStart(request)).socket }),
   };
 }
 
@@ -93,7 +91,9 @@ export function execHandlers(rest: RestTable, context: ApiContext): void {
         return reply.code(200).send();
       }
       const hijack = await prepareExec(context, request.params.id, request.body);
-      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, waitForHeaderRead(context, reply.raw.req));
+      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, () =>
+        waitForHeaderRead(context, reply.raw.req),
+      );
     },
   );
 

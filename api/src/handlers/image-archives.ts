@@ -25,7 +25,7 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
     const signal = disconnectSignal(reply.raw);
     await sendProgress(
       toProgressMessages(
-        keepingTags(context, receiveArchive(images.load({ quiet }, { signal }), request.raw)),
+        keepingTags(context, receiveArchive(context, reply, images.load({ quiet }, { signal }))),
       ),
       reply,
     );
@@ -50,7 +50,7 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
       },
       { signal },
     );
-    await sendProgress(toImportMessages(receiveArchive(progress, body)), reply);
+    await sendProgress(toImportMessages(receiveArchive(context, reply, progress, body)), reply);
   });
 
   rest.add("GET /images/get", "admin:image", async (request, reply) => {
@@ -92,7 +92,7 @@ export async function saveImages(context: ApiContext, names: string[], reply: Fa
     );
     return tags.length > 0 ? tags.sort() : name;
   });
-  await sendArchive(reply, (options) => context.engine.images.save({ refs }, options));
+  await sendArchive(context, reply, (options) => context.engine.images.save({ refs }, options));
 }
 
 function splitRepo(repo: string, tag: string): { repo: string; tag: string } {

@@ -97,10 +97,10 @@ export function pluginHandlers(rest: RestTable, context: ApiContext): void {
   rest.add(
     "POST /plugins/create",
     { access: "admin:plugin", streamsBody: true },
-    async ({ query, raw }, reply) => {
+    async ({ query }, reply) => {
       await plugins.create(
         newImageName(text(query, "name")),
-        (progress) => receiveArchive(progress, raw),
+        (progress) => receiveArchive(context, reply, progress),
         disconnectSignal(reply.raw),
       );
       return reply.code(204).send();

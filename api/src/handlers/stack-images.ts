@@ -9,7 +9,8 @@ import { checkStack } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 
 /** Exports the images that a stack runs, so that another cluster can run the same ones. */
-export function stackImageHandlers(rest: RestTable, { cluster, engine }: ApiContext): void {
+export function stackImageHandlers(rest: RestTable, context: ApiContext): void {
+  const { cluster, engine } = context;
   rest.add("GET /creel/stacks/:name/image", "deploy:stack", async (request, reply) => {
     const [stack, image] = [request.params.name, text(request.query, "image")];
     const [view, caller] = [await cluster.view({ linearizable: true }), callerOf(request)];
@@ -23,6 +24,6 @@ export function stackImageHandlers(rest: RestTable, { cluster, engine }: ApiCont
       const hint = "connect to a manager that has it, such as the one that has built it";
       throw CreelError.withText("no_such_image", `this manager does not have ${image}: ${hint}`, error);
     });
-    await sendArchive(reply, (options) => engine.images.save({ refs: [image] }, options));
+    await sendArchive(context, reply, (options) => engine.images.save({ refs: [image] }, options));
   });
 }

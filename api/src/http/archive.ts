@@ -3,6 +3,8 @@ import { pipeline } from "node:stream/promises";
 import { CreelError } from "@creel/shared";
 import type { Progress } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyReply } from "fastify";
+import type { ApiContext } from "../context.ts";
+import { handOverBody, handOverResponse } from "./hand-over.ts";
 import { connectStreamSocket, sendBody } from "./proxy.ts";
 import { disconnectSignal, openStream } from "./stream.ts";
 
@@ -11,14 +13,16 @@ import { disconnectSignal, openStream } from "./stream.ts";
  * aborts the connection, so that the client does not mistake a truncated archive for a complete one.
  */
 export async function sendArchive(
+  { engine }: ApiContext,
   reply: FastifyReply,
   read: (options: { signal: AbortSignal }) => AsyncIterable<Progress>,
 ): Promise<void> {
   try {
     for await (const { kind } of read({ signal: disconnectSignal(reply.raw) })) {
       if (kind?.$case !== "socket") continue;
-      const socket = await connectStreamSocket(kind.value);
-      await pipeline(socket, openStream(reply, "application/x-tar"), { end: false });
+      const response = openStream(reply, "application/x-tar");
+      if (await handOverResponse({ engine, socket: kind.value }, response)) continue;
+      await pipeline(await connectStreamSocket(kind.value), response, { end: false });
     }
   } catch (error) {
     if (!reply.sent) throw error;
@@ -29,20 +33,27 @@ export async function sendArchive(
   reply.raw.end();
 }
 
-/** Sends a request's body to the engine, and yields the engine's progress meanwhile. */
+/** Sends the request's body, or another `body`, to the engine, and yields the engine's progress meanwhile. */
 export async function* receiveArchive(
+  { engine }: ApiContext,
+  { raw: response }: FastifyReply,
   progress: AsyncIterable<Progress>,
-  body: Readable,
+  body: Readable = response.req,
 ): AsyncGenerator<Progress> {
+  const send = async (socket: string) => {
+    if (body === response.req && (await handOverBody({ engine, socket }, response))) return;
+    const connection = await connectStreamSocket(socket);
+    sendBody(body, connection).catch(() => connection.destroy());
+  };
+  let sending: Promise<void> | undefined;
   try {
     for await (const event of progress) {
-      if (event.kind?.$case === "socket") {
-        const socket = await connectStreamSocket(event.kind.value);
-        // the engine detects a truncated body and reports the error
-        sendBody(body, socket).catch(() => socket.destroy());
-      } else yield event;
+      // the engine detects a body that is truncated or does not come, and reports the error
+      if (event.kind?.$case === "socket") sending = send(event.kind.value).catch(() => {});
+      else yield event;
     }
   } finally {
+    await sending;
     body.unpipe();
     body.resume();
   }

@@ -4,7 +4,7 @@ import type { ApiContext } from "../context.ts";
 import { clientSocket } from "./client-socket.ts";
 
 /** How long output waits for a client that does not read the response's header. */
-const TIMEOUT_MS = 5_000;
+export const HEADER_READ_TIMEOUT_MS = 5_000;
 /** A fixed delay for when the client's read position cannot be observed. */
 const GUESS_MS = 100;
 
@@ -19,8 +19,8 @@ export async function waitForHeaderRead(
   const socket = clientSocket(request.socket);
   if (socket) {
     try {
-      const wait = { socket, timeoutMillis: TIMEOUT_MS };
-      await engine.engine.waitUntilRead(wait, { timeoutMs: 2 * TIMEOUT_MS });
+      const wait = { socket, timeoutMillis: HEADER_READ_TIMEOUT_MS };
+      await engine.engine.waitUntilRead(wait, { timeoutMs: 2 * HEADER_READ_TIMEOUT_MS });
       return;
     } catch {
       // the engine may lack permission to inspect other processes

@@ -1,8 +1,11 @@
 import type { Socket } from "node:net";
-import type { Duplex, Transform } from "node:stream";
+import { Duplex, type Transform } from "node:stream";
 import type { FastifyReply } from "fastify";
 import { END_MARK } from "./end-mark.ts";
-import { endWithMessage, proxy } from "./proxy.ts";
+import { handOverConnection, type Offer } from "./hand-over.ts";
+import { HEADER_READ_TIMEOUT_MS } from "./header-read.ts";
+import { ProcessSocket } from "./process-socket.ts";
+import { connectStreamSocket, endWithMessage, proxy } from "./proxy.ts";
 import { errorText, toCreelError } from "./response.ts";
 import { frame, framed, unframed } from "./stdcopy.ts";
 
@@ -12,33 +15,45 @@ export interface Hijack {
   raw: boolean;
   /** Whether the engine sends raw output; defaults to `raw`. */
   engineRaw?: boolean;
-  /** Marks the end of the output, for a client that asks for that and gets the engine's frames. */
+  /** Marks the end of relayed output, for a client that asks for that and gets the engine's frames. */
   markEnd?(): Transform;
-  /** Connects to the engine's stream; called after the response's headers are sent. */
-  open(): Promise<Duplex>;
+  /** The engine's offer of the stream, or a connection to relay; called after the response's headers are sent. */
+  open(): Promise<Offer | Duplex>;
 }
 
 /**
- * Proxies a connection whose headers are sent, once the client has `read` them. Errors can only be reported within the
- * stream.
+ * Serves a connection whose headers are sent, once the client has read them. The engine takes it over if it can. Errors can only be
+ * reported within the stream.
  */
 export async function serveHijack(
   client: Duplex,
   hijack: Hijack,
-  read?: Promise<void>,
-  { head, marksEnd = false }: { head?: Buffer; marksEnd?: boolean } = {},
+  awaitHeaderRead?: () => Promise<void>,
+  { head = Buffer.alloc(0), marksEnd = false }: { head?: Buffer; marksEnd?: boolean } = {},
 ): Promise<void> {
-  let engine: Duplex;
-  try {
-    engine = await hijack.open().finally(() => read);
-  } catch (error) {
-    const text = Buffer.from(`${errorText(toCreelError(error))}\r\n`);
-    const frames = [frame(1, text), ...(marksEnd ? [END_MARK] : [])];
-    return endWithMessage(client, hijack.raw ? text : Buffer.concat(frames));
-  }
   const { raw, engineRaw = raw } = hijack;
+  const endMark = marksEnd ? END_MARK : Buffer.alloc(0);
+  let stream: Offer | Duplex;
+  try {
+    stream = await hijack.open();
+  } catch (error) {
+    await awaitHeaderRead?.();
+    const text = Buffer.from(`${errorText(toCreelError(error))}\r\n`);
+    return endWithMessage(client, raw ? text : Buffer.concat([frame(1, text), endMark]));
+  }
+  try {
+    if (!(stream instanceof Duplex)) {
+      if (raw === engineRaw && (await handOverConnection(stream, client, head, HEADER_READ_TIMEOUT_MS)))
+        return endWithMessage(client, endMark);
+      stream = await connectStreamSocket(stream.socket, new ProcessSocket());
+    }
+  } catch {
+    // the engine has stopped, or the client has gone; without the end mark, the output counts as incomplete
+    return void client.destroy();
+  }
+  await awaitHeaderRead?.();
   const converted = raw === engineRaw ? undefined : raw ? unframed() : framed();
-  await proxy(client, engine, { head, output: marksEnd ? hijack.markEnd?.() : converted });
+  await proxy(client, stream, { head, output: marksEnd ? hijack.markEnd?.() : converted });
 }
 
 /**

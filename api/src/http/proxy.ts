@@ -90,6 +90,7 @@ export function proxy(
  * message.
  */
 export function endWithMessage(client: Duplex, message: Buffer): void {
+  if (client.destroyed) return;
   const linger = setTimeout(() => client.destroy(), LINGER_MS);
   client.once("close", () => clearTimeout(linger));
   const close = () =>

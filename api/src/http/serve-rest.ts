@@ -1,6 +1,7 @@
 import type { CreelError, NonEmpty } from "@creel/shared";
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
 import { type Call, callerOf, checkCall, type Guard, type Identify, setCaller } from "../access/access.ts";
+import { holdBody } from "./hand-over.ts";
 import type { Query } from "./query.ts";
 import { onceAnswered, toCreelError } from "./response.ts";
 import type { RestEntry, RestTable } from "./rest-table.ts";
@@ -50,6 +51,7 @@ function fastifyRoute(entries: NonEmpty<RestEntry>, { identify, guards, planned 
         return reply;
       }
       served.set(request, { entry });
+      if (entry.route.streamsBody) holdBody(request.raw, reply.raw, request.originalUrl);
       setCaller(request.raw, await identify(request.raw));
     },
     async preHandler(request, reply) {

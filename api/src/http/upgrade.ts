@@ -23,7 +23,7 @@ export type UpgradeRequest<Params> = Omit<Call, "params"> & { params: Params; so
 export type ServeConnection = (
   client: Duplex,
   head: Buffer,
-  waitForHeaderRead?: Promise<void>,
+  awaitHeaderRead?: () => Promise<void>,
 ) => Promise<void>;
 
 /** How a route upgrades a connection from HTTP/1.1 to another protocol. */
@@ -148,7 +148,7 @@ export class Upgrades {
       await upgraded.serve(
         socket,
         head,
-        protocol === "tcp" ? waitForHeaderRead(context, request) : undefined,
+        protocol === "tcp" ? () => waitForHeaderRead(context, request) : undefined,
       );
     } catch (thrown) {
       const error = toCreelError(thrown);

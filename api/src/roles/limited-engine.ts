@@ -36,7 +36,7 @@ export function limitedEngine(
     status: undefined,
   });
   const parts: { [K in keyof EngineBackend]?: Part<K> } = {
-    engine: { info: engine.engine.info },
+    engine: { info: engine.engine.info, handOver: engine.engine.handOver },
     plugins: { list: engine.plugins.list, inspect: engine.plugins.inspect },
     networks: {
       list: async (...call) => ({ networks: (await networks.list(...call)).networks.map(hideNetwork) }),

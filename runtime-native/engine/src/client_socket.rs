@@ -60,8 +60,13 @@ pub fn peer_of(socket: &ClientSocket) -> io::Result<SocketPeer> {
 
 /// Returns when the client has read everything or is gone, or at the time limit.
 pub async fn wait_until_read(request: WaitUntilReadRequest) -> io::Result<()> {
-    let end = Instant::now() + Duration::from_millis(request.timeout_millis.into());
     let socket = duplicate(&request.socket.unwrap_or_default())?;
+    until_read(&socket, Duration::from_millis(request.timeout_millis.into())).await
+}
+
+/// The same for a connection of this process.
+pub async fn until_read(socket: &impl AsRawFd, timeout: Duration) -> io::Result<()> {
+    let end = Instant::now() + timeout;
     let mut delays = Backoff::new(Duration::from_millis(1), Duration::from_millis(8));
     loop {
         let mut unread: libc::c_int = 0;

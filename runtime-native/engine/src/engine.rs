@@ -38,6 +38,7 @@ pub struct Engine {
     pub containers: Arc<Containers>,
     pub builds: Arc<Builds>,
     pub plugins: Arc<Plugins>,
+    pub(crate) stream_sockets: Arc<StreamSockets>,
     pub(crate) lock: DataRootLock,
 }
 
@@ -118,7 +119,7 @@ impl Engine {
             access,
             containers.clone(),
             volumes.clone(),
-            stream_sockets,
+            stream_sockets.clone(),
         ));
 
         plugins.restore(containers.restore().await?).await;
@@ -139,6 +140,7 @@ impl Engine {
             containers,
             builds,
             plugins,
+            stream_sockets,
             lock,
         }))
     }

@@ -1,6 +1,5 @@
 //! Operations that transfer data over a one-time socket and report progress.
 
-use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
@@ -10,6 +9,7 @@ use crate::error::{EngineError, Result};
 use crate::proto::{Progress, ProgressDone, ProgressLine, progress::Kind};
 use crate::spawn::spawn;
 use crate::stream_socket::StreamSockets;
+use crate::stream_socket::client::BlockingStream;
 
 /// Where a caller reads the progress from.
 pub type ProgressStream = mpsc::Receiver<std::result::Result<Progress, tonic::Status>>;
@@ -30,17 +30,17 @@ fn text(stream: String) -> Kind {
 }
 
 impl StreamSockets {
-    /// Creates a socket, waits for the caller to connect, and runs `work` with `owner` and the connection on a blocking
+    /// Offers a socket, waits for the connection, and runs `work` with `owner` and the connection on a blocking
     /// thread.
     pub(crate) fn transfer<T: Send + Sync + 'static>(
         &self,
         owner: &Arc<T>,
-        work: impl FnOnce(&Arc<T>, UnixStream, &ProgressSender) -> Result<(Vec<String>, ProgressDone)>
+        work: impl FnOnce(&Arc<T>, BlockingStream, &ProgressSender) -> Result<(Vec<String>, ProgressDone)>
         + Send
         + 'static,
     ) -> Result<ProgressStream> {
         let (sender, receiver) = mpsc::channel(QUEUE);
-        let socket = self.create()?;
+        let socket = self.offer()?;
         let first = message(Kind::Socket(socket.path()));
         let owner = owner.clone();
         spawn(async move {
@@ -59,10 +59,7 @@ impl StreamSockets {
             let worker = sender.clone();
             let done = blocking(move || {
                 let stream = stream
-                    .into_std()
-                    .map_err(|e| EngineError::io("use the socket", e))?;
-                stream
-                    .set_nonblocking(false)
+                    .into_blocking()
                     .map_err(|e| EngineError::io("use the socket", e))?;
                 work(&owner, stream, &worker)
             })

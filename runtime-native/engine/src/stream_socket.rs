@@ -1,24 +1,25 @@
 //! One-time sockets for data that does not fit into messages: archives, logs, terminals.
 
+pub mod client;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec};
-use tokio::io::AsyncWriteExt;
 use tokio::net::{UnixListener, UnixStream};
 
+use self::client::Offers;
 use crate::error::{EngineError, Result};
 use crate::ids::random_hex;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a client's stream stays open until the exit of its process is recorded.
-const EXIT_RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The directory of the one-time sockets.
 pub struct StreamSockets {
     dir: PathBuf,
+    offers: Offers,
 }
 
 /// A socket that accepts one connection. It is removed after that, or after ten seconds without one.
@@ -38,6 +39,7 @@ impl StreamSockets {
         fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).map_err(failed)?;
         Ok(Self {
             dir: dir.to_path_buf(),
+            offers: Offers::default(),
         })
     }
 
@@ -111,29 +113,5 @@ pub async fn closed(stream: &UnixStream) {
             return;
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
-    }
-}
-
-/// Copies between a client and the streams of a process, until the process closes its side or the client disconnects. A
-/// client that has only shut down its sending side still reads. The client sees the end of the output once `settled` is
-/// done, so that it can ask for the exit code then.
-pub async fn join(mut client: UnixStream, mut process: UnixStream, settled: impl Future<Output = ()>) {
-    let (mut from_client, mut to_client) = client.split();
-    let (mut from_process, mut to_process) = process.split();
-    let input = async {
-        // Here and below, an error means that one side has gone, which ends the stream.
-        let _ = tokio::io::copy(&mut from_client, &mut to_process).await;
-        let _ = to_process.shutdown().await;
-        closed(from_client.as_ref()).await;
-    };
-    let output = async {
-        // As above.
-        let _ = tokio::io::copy(&mut from_process, &mut to_client).await;
-        let _ = tokio::time::timeout(EXIT_RECORD_TIMEOUT, settled).await;
-        let _ = to_client.shutdown().await;
-    };
-    tokio::select! {
-        () = input => {}
-        () = output => {}
     }
 }

@@ -26,8 +26,8 @@ export function byteStream(call: ByteCall): Duplex {
       done(error);
     },
   });
-  call.on("data", ({ data }: { data: Uint8Array }) => {
-    if (!connection.push(Buffer.from(data))) call.pause();
+  call.on("data", ({ data }: { data: Buffer }) => {
+    if (!connection.push(data)) call.pause();
   });
   call.once("end", () => connection.push(null));
   call.once("error", (error) => connection.destroy(error));

@@ -73,13 +73,18 @@ export function connectEngine(socket: string): EngineClient {
   const direct = <S>(service: Service) =>
     createPromiseClient<S>(channel, service, what, DEFAULT_TIMEOUT_MS, translate);
   const calls = <S>(service: Service) => suspension.guard(direct<S>(service), service);
-  const { info } = direct<EngineServer>(EngineService);
+  const { info, handOver } = direct<EngineServer>(EngineService);
+  const engine = calls<EngineServer>(EngineService);
   const containers = calls<ContainersServer>(ContainersService);
   // the unfiltered lists are polled often, so each has a decoder cache
   const [all, running] = [listCall(calls), listCall(calls)];
   return {
     socket,
-    engine: calls<EngineServer>(EngineService),
+    engine: {
+      ...engine,
+      // a terminal or a pipe outlasts an engine that hangs for a while
+      handOver: (request, options) => (request.framing ? engine.handOver : handOver)(request, options),
+    },
     images: calls<ImagesServer>(ImagesService),
     containers: {
       ...containers,

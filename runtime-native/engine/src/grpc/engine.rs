@@ -77,6 +77,20 @@ impl engine_server::Engine for Service<Engine> {
         Ok(Response::new(proto::Empty {}))
     }
 
+    async fn hand_over(&self, request: Request<proto::HandOverRequest>) -> Reply<proto::Empty> {
+        let request = request.into_inner();
+        // An archive may be almost complete, but a process's streams would only delay the shutdown.
+        let is_archive = request.framing.is_some();
+        tokio::select! {
+            biased;
+            done = self.0.stream_sockets.hand_over(request) => done?,
+            () = self.0.shutdown.requested(), if !is_archive => {
+                return Err(EngineError::new(ErrorCode::Stopped, "creel-engine is stopping").into());
+            }
+        }
+        Ok(Response::new(proto::Empty {}))
+    }
+
     async fn peer_of(&self, request: Request<proto::ClientSocket>) -> Reply<proto::SocketPeer> {
         let peer = crate::client_socket::peer_of(&request.into_inner());
         Ok(Response::new(peer.map_err(|e| {

@@ -127,7 +127,7 @@ export class ArchiveWriter {
       return await this.#entry({ ...header, size: content.length }, content);
     }
     // a file that grows in the meantime is cut at its initial size
-    const content = createReadStream(nameBytes(path), { end: stat.size - 1 });
+    const content = createReadStream(nameBytes(path), { end: stat.size - 1, highWaterMark: MAX_SMALL_FILE });
     this.#options.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
     const { hash } = this.#options;
     if (hash) content.pause().on("data", (chunk) => hash.update(chunk));

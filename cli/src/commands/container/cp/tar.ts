@@ -31,7 +31,8 @@ export async function* writeTar(fill: (sink: EntrySink) => Promise<void>): Async
     if (batched < BATCH_BYTES) return;
     batched = 0;
     if (out.errored) throw out.errored;
-    if (!out.write(Buffer.concat(batch.splice(0)))) await once(out, "drain");
+    const parts = batch.splice(0);
+    if (!out.write(parts.length === 1 ? parts[0] : Buffer.concat(parts))) await once(out, "drain");
   }
   const sink: EntrySink = async (header, content) => {
     const size = Buffer.isBuffer(content) ? content.length : (header.size ?? 0);

@@ -17,7 +17,8 @@ use crate::logs::options;
 use crate::logs::{CopyUntil, Selection, copy_log};
 use crate::proto::{AttachRequest, StreamReply};
 use crate::spawn::spawn;
-use crate::stream_socket::{closed, join};
+use crate::stream_socket::client::Pipes;
+use crate::stream_socket::closed;
 
 impl Container {
     /// Whether clients wait for its start.
@@ -62,12 +63,14 @@ impl Containers {
         } else {
             None
         };
-        let socket = self.stream_sockets.create()?;
+        let (socket, pipes) = (self.stream_sockets.offer()?, Pipes::new()?);
+        if shim_stream.is_some() {
+            self.emit_container(&container, "attach", []);
+        }
         let reply = StreamReply {
             socket: socket.path(),
             raw,
         };
-        let containers = self.clone();
         spawn(async move {
             let Some(mut client) = socket.accept().await else {
                 return;
@@ -84,7 +87,7 @@ impl Containers {
                 };
                 // Log drivers that store nothing have nothing to send.
                 if let Ok(source) = options::source(&container.definition())
-                    && copy_log(&mut client, &source, -1, &selection, CopyUntil::Now)
+                    && copy_log(&mut client.socket, &source, -1, &selection, CopyUntil::Now)
                         .await
                         .is_err()
                 {
@@ -92,7 +95,6 @@ impl Containers {
                 }
             }
             let Some(shim_stream) = shim_stream else { return };
-            containers.emit_container(&container, "attach", []);
             let stream = match shim_stream {
                 ShimStream::Now(stream) => stream,
                 ShimStream::Later(joined) => {
@@ -103,11 +105,11 @@ impl Containers {
                             // The container was removed, or could not be started.
                             Err(_) => return,
                         },
-                        () = closed(&client) => return,
+                        () = closed(&client.socket) => return,
                     }
                 }
             };
-            join(client, stream, async {}).await;
+            pipes.join(client, stream, async {}).await;
         });
         Ok(reply)
     }

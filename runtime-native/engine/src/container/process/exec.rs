@@ -21,7 +21,7 @@ use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::proto::{Exec, ExecCreateRequest, ExecStartRequest, StreamReply};
 use crate::spawn::spawn;
-use crate::stream_socket::join;
+use crate::stream_socket::client::Pipes;
 
 /// How long an exec can be inspected after its exit.
 const EXEC_RETENTION: Duration = Duration::from_secs(300);
@@ -90,6 +90,7 @@ impl Containers {
                 Vec::new()
             },
         });
+        let pipes = attach.is_some().then(Pipes::new).transpose()?;
         self.execs.change(&exec.id, |e| e.running = true);
         let started = shim
             .exec(ExecSpec {
@@ -112,20 +113,22 @@ impl Containers {
             [("execID".to_owned(), exec.id.clone())],
         );
         let ended = self.watch_exec(&container, shim, exec.id.clone());
-        let Some(stream) = stream else {
+        let Some((stream, pipes)) = stream.zip(pipes) else {
             return Ok(StreamReply {
                 socket: String::new(),
                 raw: spec.tty,
             });
         };
-        let socket = self.stream_sockets.create()?;
+        let socket = self.stream_sockets.offer()?;
         let reply = StreamReply {
             socket: socket.path(),
             raw: spec.tty,
         };
         spawn(async move {
             if let Some(client) = socket.accept().await {
-                join(client, stream, async { ended.await.unwrap_or_default() }).await;
+                pipes
+                    .join(client, stream, async { ended.await.unwrap_or_default() })
+                    .await;
             }
         });
         Ok(reply)

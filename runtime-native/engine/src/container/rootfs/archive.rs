@@ -5,12 +5,11 @@ use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use creel_image::plain;
+use creel_image::plain_of_buffered;
 use creel_runtime::rootfs::open_in_root;
 use creel_runtime::spec::resolve_user;
 use creel_runtime::user_namespace::{IdMap, as_root_of};
@@ -26,6 +25,7 @@ use crate::error::{EngineError, ErrorCode, Result};
 use crate::images::image_error;
 use crate::progress::ProgressStream;
 use crate::proto::{PathRef, PathStat, ProgressDone, WriteArchiveRequest};
+use crate::stream_socket::client::BlockingStream;
 
 /// How long a client may stop reading or sending.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -78,29 +78,30 @@ impl Containers {
     /// Extracts an archive into a directory. The caller sends it over the socket that the first message names.
     pub fn write_archive(self: &Arc<Self>, request: WriteArchiveRequest) -> Result<ProgressStream> {
         let container = self.index.find(&request.id)?;
-        self.stream_sockets.transfer(self, move |containers, stream, _| {
-            set_timeouts(&stream)?;
-            containers.with_container_root(&container, |root, ids| {
-                let mut placement = placement(root, &container, &request)?;
-                placement.owners = ids
-                    .cloned()
-                    .map(|ids| Owners::new(move |owner| ids.outside(owner)));
-                let place_all = || {
-                    let mut archive = plain(stream).map_err(image_error)?;
-                    place(root, &placement, &mut archive).map_err(|error| {
-                        // Only after a failure: the archive may be for a writable mount below the directory.
-                        match is_read_only(root, &placement.directory) {
-                            true => storage_error(error).context("mounted volume is marked read-only"),
-                            false => storage_error(error),
-                        }
-                    })
-                };
-                as_root_of(ids, || Ok(place_all()))
-                    .map_err(|e| EngineError::io("create files as the container's root", e))?
-            })?;
-            containers.emit_container(&container, "extract-to-dir", []);
-            Ok((Vec::new(), ProgressDone::default()))
-        })
+        self.stream_sockets
+            .transfer(self, move |containers, mut stream, _| {
+                stream.set_timeout(TIMEOUT);
+                containers.with_container_root(&container, |root, ids| {
+                    let mut placement = placement(root, &container, &request)?;
+                    placement.owners = ids
+                        .cloned()
+                        .map(|ids| Owners::new(move |owner| ids.outside(owner)));
+                    let place_all = || {
+                        let mut archive = plain_of_buffered(stream).map_err(image_error)?;
+                        place(root, &placement, &mut archive).map_err(|error| {
+                            // Only after a failure: the archive may be for a writable mount below the directory.
+                            match is_read_only(root, &placement.directory) {
+                                true => storage_error(error).context("mounted volume is marked read-only"),
+                                false => storage_error(error),
+                            }
+                        })
+                    };
+                    as_root_of(ids, || Ok(place_all()))
+                        .map_err(|e| EngineError::io("create files as the container's root", e))?
+                })?;
+                containers.emit_container(&container, "extract-to-dir", []);
+                Ok((Vec::new(), ProgressDone::default()))
+            })
     }
 }
 
@@ -112,21 +113,14 @@ pub(crate) fn container_owners(ids: Option<&IdMap>) -> Option<Owners> {
 
 /// Sends an archive to a client, which may be slow but not stop reading.
 pub(crate) fn send(
-    stream: UnixStream,
+    mut stream: BlockingStream,
     write: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
 ) -> Result<()> {
-    set_timeouts(&stream)?;
+    stream.set_timeout(TIMEOUT);
     let mut out = BufWriter::with_capacity(256 << 10, stream);
     write(&mut out)
         .and_then(|()| out.flush())
         .map_err(|e| EngineError::io("write the archive", e))
-}
-
-fn set_timeouts(stream: &UnixStream) -> Result<()> {
-    stream
-        .set_read_timeout(Some(TIMEOUT))
-        .and_then(|()| stream.set_write_timeout(Some(TIMEOUT)))
-        .map_err(|e| EngineError::io("use the socket", e))
 }
 
 /// Normalizes a path: relative to the root, without `.` and `..`.
