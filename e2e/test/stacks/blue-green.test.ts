@@ -91,6 +91,15 @@ describe("a blue-green deployment", () => {
     await release("v3").ok(...UP, "100%");
     await serves("200 v3");
     assert.match(await project.ok("stack", "history"), /^3 +canary .*^2 +completed .*canary_web +new /ms);
+    const services = { tool: program({}, { depends_on: ["missing"] }), missing: program({}) };
+    project.write({ "tool.yaml": JSON.stringify({ services }) });
+    assert.match(
+      await project.fails("stack", "run", "-f", "tool.yaml", "tool"),
+      /replace the stack's canary/,
+    );
+    const again = await project.ok(...UP, "50%");
+    assert.match(again, /^Updating service canary_web.*^Replacing the canary of deployment 3/ms);
+    assert.doesNotMatch(again, /Nothing to change/);
     await project.ok("stack", "rollback");
     await serves("200 v2");
   });
