@@ -1,5 +1,86 @@
 import assert from "node:assert/strict";
+import { CanaryCounts } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { ProxyBackends, ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { isHolding } from "@creel/shared/kinds/canary";
 import { sharedDomains } from "../../src/features/sites/canaries.ts";
+import { RoutingTable } from "../../src/features/sites/table.ts";
+import { canarySplit } from "../../src/state/feature-state/mod.ts";
+import { fullChange } from "../../src/state/store/mod.ts";
+import { ProbedCluster, site } from "../stacks/probed-cluster.ts";
+
+const hosts = (...names: string[]) => ({
+  labels: { "creel.http.hosts": names.map((name) => `${name}.shop.internal`).join() },
+});
+const blog = site("blog", "blog:1", hosts("blog"));
+
+/** A stack whose `web` gets a canary that lacks one of its hosts, and whose `blog` does not change. */
+class Shop extends ProbedCluster {
+  readonly #table = new RoutingTable();
+  /** Who gets the requests to `web`, after every change of the store. */
+  readonly seen = new Set<string>();
+
+  constructor() {
+    super([site("web", "web:1", hosts("www", "sale")), blog]);
+    this.#table.apply(fullChange(this.view.index, this.view.time), this.view);
+    this.onApply = (view, changes) => {
+      this.#table.apply(changes, view);
+      const { tasks, canary } = this.backends("web");
+      const imageOf = (id: string) => view.record(id)?.spec.container.image;
+      const names = tasks.flatMap(({ id, version, standby, onProbation }) => {
+        assert.ok(!(canary && onProbation));
+        if (!canary || version !== canary.version) return standby ? [] : [imageOf(id)];
+        return canary.secret ? [`${imageOf(id)} for ${canary.percent}%`] : [];
+      });
+      this.seen.add(names.sort().join(", "));
+    };
+  }
+
+  async hold(): Promise<this> {
+    this.start([site("web", "web:2", hosts("www")), blog], { canaryPercent: 10 });
+    await this.probeUntil(() => isHolding(this.last));
+    await this.probeFor(1000);
+    return this;
+  }
+
+  backends(key: string): ProxyBackends {
+    const kind = this.#table.entries.get(`backends/${this.view.serviceByName(`s_${key}`)!.id}`)?.kind;
+    assert.ok(kind?.$case === "backends");
+    return kind.value;
+  }
+
+  route(name: string): ProxyRoute | undefined {
+    const kind = this.#table.entries.get(`route/${name}.shop.internal/`)?.kind;
+    return kind?.$case === "route" ? kind.value : undefined;
+  }
+}
+
+describe("the proxies' table during a canary", () => {
+  it("assigns visitors on all routes of the stack, and keeps a removed route until the promotion", async () => {
+    const shop = await new Shop().hold();
+    const web = shop.view.serviceByName("s_web")!;
+    const { id, secret } = canarySplit(shop.view, web)!;
+    const { canary } = shop.backends("web");
+    const expected = { id, secret, percent: 10, domains: ["shop.internal"], version: web.specVersion };
+    assert.deepEqual(canary, { ...expected, cookie: canary?.cookie });
+    assert.deepEqual(shop.backends("blog").canary, { ...canary, version: 0 });
+    assert.deepEqual([shop.route("www")?.skipsCanary, shop.route("sale")?.skipsCanary], [undefined, true]);
+
+    shop.request("promoteCanary", { stack: "s", author: "ann", number: 0 });
+    assert.equal((await shop.finish()).state, "completed");
+    assert.deepEqual([...shop.seen], ["web:1", "web:1, web:2 for 10%", "web:2"]);
+    for (const gone of [shop.backends("web").canary, shop.backends("blog").canary, shop.route("sale")])
+      assert.equal(gone, undefined);
+  });
+
+  it("never gives a canary that is rolled back to the other visitors", async () => {
+    const shop = await new Shop().hold();
+    const [old, canary] = [0, 100].map((errors) => ({ requests: 100, errors }));
+    shop.canaryCounts = CanaryCounts.fromPartial({ old, canary });
+    assert.match((await shop.finish()).error, /returns errors to visitors/);
+    assert.deepEqual([...shop.seen], ["web:1", "web:1, web:2 for 10%"]);
+    assert.deepEqual([shop.backends("blog").canary, shop.route("sale")!.skipsCanary], [undefined, undefined]);
+  });
+});
 
 describe("the domain of a canary's cookie", () => {
   const rows: [string[], string[]][] = [

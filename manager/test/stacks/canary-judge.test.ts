@@ -66,6 +66,12 @@ describe("the judge of a canary", () => {
     }
   });
 
+  it("does not blame the canary for an outage right after its share was raised", () => {
+    const atShare = { requests: 100, errors: 50 };
+    const [canary, old] = [110, 10_000].map((requests) => ({ requests, errors: 50, atShare }));
+    assert.equal(judgeCanary({ canary: canary!, old: old! }), undefined);
+  });
+
   it("needs more than a few errors, and an old version to compare with", () => {
     const judge = (errors: number, requests: number) =>
       judgeCanary({ canary: { requests: errors, errors }, old: { requests, errors: 0 } });

@@ -3,7 +3,7 @@
 use crate::counters::metrics::{PATIENCE, Responses};
 use crate::lock;
 use hyper::StatusCode;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -28,11 +28,19 @@ impl Window {
         }
     }
 
-    /// `VersionCounts` in probation.proto.
-    pub fn report(&self, now: Instant) -> Value {
+    /// Keeps the responses from `now` on apart from the earlier ones.
+    pub fn cut(&self, now: Instant) {
+        lock(&self.0).push_back((now, Responses::default()));
+    }
+
+    /// `VersionCounts` in probation.proto. `cut` is when the share last changed.
+    pub fn report(&self, cut: Instant, now: Instant) -> Value {
         let parts = lock(&self.0);
         let recent = parts.iter().filter(|(start, _)| now < *start + LENGTH);
-        Responses::report_sum(recent.map(|(_, responses)| responses))
+        let mut report = Responses::report_sum(recent.clone().map(|(_, it)| it));
+        let later = Responses::report_sum(recent.filter(|(start, _)| *start >= cut).map(|(_, it)| it));
+        report["atShare"] = json!({ "requests": later["requests"], "errors": later["errors"] });
+        report
     }
 }
 
@@ -71,7 +79,7 @@ mod tests {
     use super::*;
 
     fn totals(window: &Window, now: Instant) -> [Value; 2] {
-        ["requests", "errors"].map(|key| window.report(now)[key].clone())
+        ["requests", "errors"].map(|key| window.report(now, now)[key].clone())
     }
 
     #[test]
@@ -82,6 +90,20 @@ mod tests {
         assert_eq!(totals(&window, start + LENGTH - PART), [2, 1]);
         assert_eq!(totals(&window, start + LENGTH), [1, 0]);
         assert_eq!(totals(&window, start + LENGTH * 2), [0, 0]);
+    }
+
+    #[test]
+    fn responses_since_a_cut_are_also_reported_separately() {
+        let (window, start) = (Window::default(), Instant::now());
+        let cut = start + PART / 2;
+        window.count(StatusCode::BAD_GATEWAY, true, PART, start);
+        window.cut(cut);
+        window.count(StatusCode::OK, false, PART, cut);
+        assert_eq!(totals(&window, cut), [2, 1]);
+        assert_eq!(
+            window.report(cut, cut)["atShare"],
+            json!({ "requests": 1, "errors": 0 })
+        );
     }
 
     #[test]

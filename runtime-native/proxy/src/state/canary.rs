@@ -33,6 +33,8 @@ pub struct Canary {
     offset: u64,
     /// Stands for the secret in cookies. None while there is no link.
     token: Option<String>,
+    /// When the share last changed, or the link began to work.
+    changed_at: Instant,
     pub old_counts: Arc<Window>,
     pub new_counts: Arc<Window>,
 }
@@ -41,13 +43,21 @@ impl Canary {
     pub fn new(config: &config::Canary, before: Option<&Canary>) -> Self {
         let before = before.filter(|it| it.config.id == config.id);
         let hash = digest(&SHA256, config.id.as_bytes());
-        Self {
+        let same =
+            before.filter(|it| it.config.percent == config.percent && it.config.secret == config.secret);
+        let canary = Self {
+            changed_at: same.map_or_else(Instant::now, |it| it.changed_at),
             config: config.clone(),
             offset: u64::from_be_bytes(std::array::from_fn(|i| hash.as_ref()[i])),
             token: (!config.secret.is_empty()).then(|| token_of(config.secret.as_bytes())),
             old_counts: before.map(|it| it.old_counts.clone()).unwrap_or_default(),
             new_counts: before.map(|it| it.new_counts.clone()).unwrap_or_default(),
+        };
+        if same.is_none() {
+            canary.old_counts.cut(canary.changed_at);
+            canary.new_counts.cut(canary.changed_at);
         }
+        canary
     }
 
     pub fn includes(&self, rank: Rank) -> bool {
@@ -97,8 +107,8 @@ impl Canary {
     /// For creeld; none for a service that runs in one version.
     pub fn report(&self, service: &str, now: Instant) -> Option<Value> {
         (self.config.version != 0).then(|| {
-            let counts = json!({ "old": self.old_counts.report(now), "canary": self.new_counts.report(now) });
-            json!({ "id": self.config.id, "serviceId": service, "counts": counts })
+            let [old, new] = [&self.old_counts, &self.new_counts].map(|it| it.report(self.changed_at, now));
+            json!({ "id": self.config.id, "serviceId": service, "counts": { "old": old, "canary": new } })
         })
     }
 }

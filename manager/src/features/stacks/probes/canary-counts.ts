@@ -3,6 +3,7 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { CanaryCounts, VersionCounts } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { canaryCounter } from "../../../diagnostics/proxies/counters.ts";
 import { type SamplerDependencies, sampleProxies } from "../../../diagnostics/proxies/sampler.ts";
+import { sum } from "./statistics.ts";
 
 export interface CanaryTraffic {
   /** By service id. A service is missing if no proxy that knows of its canary has responded. */
@@ -35,5 +36,6 @@ function add(a: VersionCounts, b: VersionCounts | undefined): VersionCounts {
     errors: a.errors + b.errors,
     latencies: a.latencies.map((count, i) => count + (b.latencies[i] ?? 0)),
     latencySeconds: a.latencySeconds + b.latencySeconds,
+    atShare: sum(a.atShare ?? a, b.atShare ?? b),
   };
 }
