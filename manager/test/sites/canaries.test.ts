@@ -8,19 +8,23 @@ import { canarySplit } from "../../src/state/feature-state/mod.ts";
 import { fullChange } from "../../src/state/store/mod.ts";
 import { ProbedCluster, site } from "../stacks/probed-cluster.ts";
 
-const hosts = (...names: string[]) => ({
-  labels: { "creel.http.hosts": names.map((name) => `${name}.shop.internal`).join() },
+const host = (name: string, more = {}) => ({
+  labels: { "creel.http.hosts": `${name}.shop.internal`, ...more },
 });
-const blog = site("blog", "blog:1", hosts("blog"));
+const SALE = {
+  "creel.http.sale.hosts": "sale.shop.internal",
+  "creel.http.sale.redirect": "https://www.shop.internal",
+};
+const blog = site("blog", "blog:1", host("blog"));
 
-/** A stack whose `web` gets a canary that lacks one of its hosts, and whose `blog` does not change. */
+/** A stack whose `web` gets a canary that lacks its redirect, and whose `blog` does not change. */
 class Shop extends ProbedCluster {
   readonly #table = new RoutingTable();
   /** Who gets the requests to `web`, after every change of the store. */
   readonly seen = new Set<string>();
 
   constructor() {
-    super([site("web", "web:1", hosts("www", "sale")), blog]);
+    super([site("web", "web:1", host("www", SALE)), blog]);
     this.#table.apply(fullChange(this.view.index, this.view.time), this.view);
     this.onApply = (view, changes) => {
       this.#table.apply(changes, view);
@@ -36,7 +40,7 @@ class Shop extends ProbedCluster {
   }
 
   async hold(): Promise<this> {
-    this.start([site("web", "web:2", hosts("www")), blog], { canaryPercent: 10 });
+    this.start([site("web", "web:2", host("www")), blog], { canaryPercent: 10 });
     await this.probeUntil(() => isHolding(this.last));
     await this.probeFor(1000);
     return this;
@@ -55,7 +59,7 @@ class Shop extends ProbedCluster {
 }
 
 describe("the proxies' table during a canary", () => {
-  it("assigns visitors on all routes of the stack, and keeps a removed route until the promotion", async () => {
+  it("assigns visitors on all routes of the stack, and keeps a removed redirect until the promotion", async () => {
     const shop = await new Shop().hold();
     const web = shop.view.serviceByName("s_web")!;
     const { id, secret } = canarySplit(shop.view, web)!;
@@ -63,7 +67,7 @@ describe("the proxies' table during a canary", () => {
     const expected = { id, secret, percent: 10, domains: ["shop.internal"], version: web.specVersion };
     assert.deepEqual(canary, { ...expected, cookie: canary?.cookie });
     assert.deepEqual(shop.backends("blog").canary, { ...canary, version: 0 });
-    assert.deepEqual([shop.route("www")?.skipsCanary, shop.route("sale")?.skipsCanary], [undefined, true]);
+    assert.equal(shop.route("sale")?.redirect, "https://www.shop.internal");
 
     shop.request("promoteCanary", { stack: "s", author: "ann", number: 0 });
     assert.equal((await shop.finish()).state, "completed");
@@ -78,7 +82,7 @@ describe("the proxies' table during a canary", () => {
     shop.canaryCounts = CanaryCounts.fromPartial({ old, canary });
     assert.match((await shop.finish()).error, /returns errors to visitors/);
     assert.deepEqual([...shop.seen], ["web:1", "web:1, web:2 for 10%"]);
-    assert.deepEqual([shop.backends("blog").canary, shop.route("sale")!.skipsCanary], [undefined, undefined]);
+    assert.equal(shop.backends("blog").canary, undefined);
   });
 });
 
