@@ -49,7 +49,7 @@ export const claimsOf = perView((view): Claims => {
       else served.set(route.id, { route, service });
     }
   }
-  // a canary must not take a route from the old version's visitors
+  // a canary must not take a redirect from the old version's visitors; other changes of routes wait for the promotion
   for (const { id, plan } of view.list(ROLLOUTS)) {
     const service = plan.canary && view.service(id);
     if (!service || !updatePlanOf(view, service).canary) continue;

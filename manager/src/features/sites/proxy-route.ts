@@ -47,7 +47,7 @@ function callOf(view: StoreView, caller: ServiceSpec, url: ServiceUrl | undefine
  * that ignores `rules` therefore admits nobody.
  */
 export function routeOf(
-  { route, service, oldSpec }: Claim,
+  { route, service }: Claim,
   users: ProxyUser[],
   rules: ProxyRules | undefined,
 ): ProxyRoute {
@@ -61,6 +61,5 @@ export function routeOf(
     rateRequests: rate?.requests ?? 0,
     rateSeconds: rate?.seconds ?? 0,
     rules,
-    ...(oldSpec && { skipsCanary: true }),
   };
 }

@@ -57,8 +57,6 @@ pub struct Route {
     pub h2c: bool,
     pub http2: Option<bool>,
     pub eject: Option<bool>,
-    #[serde(default)]
-    pub skips_canary: bool,
     pub sticky: bool,
     pub basic_auth: bool,
     pub users: Vec<User>,

@@ -124,7 +124,7 @@ impl Table {
         let state = old.map(|old| old.state.clone()).unwrap_or_default();
         let mut route = self.build(&name, false, state, config, parts, before)?;
         let canary = route.service.canary.as_ref();
-        if !config.skips_canary && canary.is_some_and(|it| it.config.version != 0) {
+        if canary.is_some_and(|it| it.config.version != 0) {
             let known = old.and_then(|old| Some(old.canary.as_ref()?.state.clone()));
             let state = known.unwrap_or_else(|| {
                 Arc::new(RouteState {
