@@ -3,7 +3,7 @@ import { alerts } from "./features/alerts/feature.ts";
 import { backups } from "./features/backups/feature.ts";
 import { checklist } from "./features/checklist/feature.ts";
 import { clones } from "./features/clones/feature.ts";
-import { paths } from "./features/connectivity/feature.ts";
+import { connectivity } from "./features/connectivity/feature.ts";
 import { dashboard } from "./features/dashboard/feature.ts";
 import { dns } from "./features/dns/feature.ts";
 import { docker } from "./features/docker/feature.ts";
@@ -34,7 +34,7 @@ export { RoutingTable } from "./features/sites/table.ts";
 
 /** The order of this table determines the order of the features' loops, problems and warnings. */
 const BY_NAME = {
-  paths,
+  connectivity,
   clones,
   stacks,
   previews,

@@ -9,15 +9,19 @@ import type { Monitor } from "./diagnostics/status/monitor.ts";
 import type { StatusSource } from "./diagnostics/status/services.ts";
 import type { Controller } from "./orchestration/controllers/controller.ts";
 import type { NamedLoop } from "./orchestration/loops/mod.ts";
+import type { PlacementHooks } from "./orchestration/scheduler/hooks.ts";
+import type { StoredTimes } from "./state/clock/rewind.ts";
 import type { Store, StoreView } from "./state/store/mod.ts";
 
 /** The hooks by which a feature extends the core. `Dependencies` is the subset of `ManagerDependencies` that it uses. */
-export interface ManagerFeature<Dependencies = unknown> extends RequestChecks, StatusSource {
+export interface ManagerFeature<Dependencies = unknown> extends RequestChecks, PlacementHooks, StatusSource {
   requests?: Handlers;
   /** Returns actions to append to a core request's actions, in the same log entry. */
   afterRequest?(request: ControlRequest, actions: Action[], view: StoreView): Action[];
   /** The stored kinds that the request `writeObjects` may change. */
   writes?: WriteCheck[];
+  /** The times in the feature's records that the leader rewinds after its clock has jumped back. */
+  storedTimes?: StoredTimes[];
   /** Loops that run before the core's, so that their changes to a service take precedence within a round. */
   firstLoops?(options: LoopOptions): NamedLoop[];
   loops?(options: LoopOptions): NamedLoop[];

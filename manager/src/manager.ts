@@ -163,6 +163,7 @@ export class Manager {
     this.#dispatcher = new Dispatcher(context, new RoutingTable());
     this.#clockWatch = new ClockWatch({
       ...context,
+      storedTimes: FEATURES.flatMap((feature) => feature.storedTimes ?? []),
       setRunning: this.#setLeaderComponentsRunning.bind(this),
     });
     this.#orchestrator = new Orchestrator({

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { root } from "../src/root.ts";
 import { checkAnchors } from "../src/tidy/anchors.ts";
 import { checkCycles } from "../src/tidy/cycles.ts";
-import { checkClosedFeatures, checkStoreKinds } from "../src/tidy/features.ts";
+import { checkClosedFeatures, checkCoreKinds } from "../src/tidy/features.ts";
 import type { Source } from "../src/tidy/files.ts";
 import { checkLayers, LAYERS } from "../src/tidy/layers.ts";
 import { checkPolicy } from "../src/tidy/policy.ts";
@@ -79,11 +79,12 @@ describe("tidy", () => {
     );
   });
 
-  it("keeps the records of features out of the store", () => {
+  it("keeps the records of features out of the store and the scheduler", () => {
     const count = (path: string, from: string): number =>
-      checkStoreKinds([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
+      checkCoreKinds([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
     assert.equal(count("state/store/view.ts", "@creel/shared/kinds/failover"), 1);
     assert.equal(count("state/store/view.ts", "@creel/shared/kind"), 0);
+    assert.equal(count("orchestration/scheduler/volumes.ts", "@creel/shared/kinds/docker"), 1);
     assert.equal(count("state/locations/leases.ts", "@creel/shared/kinds/failover"), 0);
   });
 

@@ -18,7 +18,7 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
   const currentView = () => cluster.view({ linearizable: true });
 
   rest.add("POST /creel/paths", { access: "admin:node", changes: false }, async () => ({
-    Nodes: await (await cluster.requireManager()).features.paths.tryPaths(),
+    Nodes: await (await cluster.requireManager()).features.connectivity.tryPaths(),
   }));
 
   rest.add("POST /creel/node/shutdown", "admin:node", async (_request, reply) => {

@@ -44,7 +44,7 @@ export function allLoops(features: Features, { isDryRun = false } = {}): NamedLo
     { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
-    { name: "scheduler", run: scheduler(containerSource, awaitedTasks) },
+    { name: "scheduler", run: scheduler(containerSource, awaitedTasks, features) },
     { name: "secret rotation", run: secretRotation },
     { name: "reaper", run: reaper },
     { name: "CA rotation", run: caRotation },

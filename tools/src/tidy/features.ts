@@ -4,7 +4,7 @@ const MANAGER = "manager/src/";
 
 /** Features that no other folder imports, each with the files that may read its stored kinds. The first one is the way for all others. */
 const CLOSED: Record<string, string[]> = {
-  sleep: ["state/feature-state/sleep-state.ts", "state/clock/rewind.ts"],
+  sleep: ["state/feature-state/sleep-state.ts"],
   previews: ["state/feature-state/preview-state.ts"],
 };
 
@@ -23,14 +23,17 @@ export function checkClosedFeatures(files: Source[]): string[] {
   });
 }
 
-/** Checks that the store treats the records of features as bytes. */
-export function checkStoreKinds(files: Source[]): string[] {
-  return files
-    .filter(
-      ({ path, text }) => path.startsWith(`${MANAGER}state/store/`) && text.includes('"@creel/shared/kinds/'),
-    )
-    .map(
-      ({ path }) =>
-        `${path}: the store reads a feature's records; move the query to ${MANAGER}state/feature-state/`,
-    );
+/** The folders that import no stored kind, each with the way to get such facts. */
+const WITHOUT_KINDS: Record<string, string> = {
+  "state/store/": `move the query to ${MANAGER}state/feature-state/`,
+  "orchestration/scheduler/": `add a hook, or a query in ${MANAGER}state/locations/`,
+};
+
+/** Checks that the store and the scheduler do not read the records of features. */
+export function checkCoreKinds(files: Source[]): string[] {
+  return Object.entries(WITHOUT_KINDS).flatMap(([folder, remedy]) =>
+    files
+      .filter(({ path, text }) => path.startsWith(MANAGER + folder) && text.includes('"@creel/shared/kinds/'))
+      .map(({ path }) => `${path}: reads a feature's records; ${remedy}`),
+  );
 }

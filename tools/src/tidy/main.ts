@@ -3,7 +3,7 @@
 import { checkAnchors } from "./anchors.ts";
 import { checkCycles } from "./cycles.ts";
 import { checkPathsInDocs } from "./doc-paths.ts";
-import { checkClosedFeatures, checkStoreKinds } from "./features.ts";
+import { checkClosedFeatures, checkCoreKinds } from "./features.ts";
 import { pages, sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
 import { checkLayers } from "./layers.ts";
@@ -23,7 +23,7 @@ const complaints = [
   checkCycles,
   checkLayers,
   checkClosedFeatures,
-  checkStoreKinds,
+  checkCoreKinds,
   checkSizes,
   checkPurity,
   checkRemovals,

@@ -1,5 +1,5 @@
 import type { Risk } from "@creel/shared/api/status";
-import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
+import { ALERT_RECEIVERS, ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
 import { clusterSubject } from "../../diagnostics/status/nodes.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import type { StoreView } from "../../state/store/mod.ts";
@@ -23,6 +23,10 @@ export const alerts = {
     });
     return direct;
   },
+  storedTimes: [
+    { kind: ALERTS, events: ["since", "endedAt"] },
+    { kind: ALERT_SILENCES, deadlines: ["until"] },
+  ],
 } satisfies ManagerFeature<{ callWebhook: CallWebhook }>;
 
 function undeliveredAlerts(view: StoreView): Risk[] {

@@ -1,3 +1,4 @@
+import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import type { ManagerFeature } from "../../feature.ts";
 import { VolumeAdmin } from "./admin.ts";
 import { StreamController } from "./continuous/controller.ts";
@@ -24,4 +25,8 @@ export const backups = {
   risks: (view) => [...unknownOriginRisks(view), ...dataWithoutBackups(view)],
   servicesOnHold,
   serve: (manager) => new VolumeAdmin(manager),
+  storedTimes: [
+    { kind: BACKUP_CONFIGS, events: ["backedUpUntil", "verifiedUntil"] },
+    { kind: BACKUP_RECORDS, events: ["at"] },
+  ],
 } satisfies ManagerFeature;

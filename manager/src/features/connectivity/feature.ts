@@ -12,7 +12,7 @@ import { tryPaths } from "./doctor.ts";
 import { unfilteredPortRisks, unfilteredPortsWatch } from "./unfiltered-ports.ts";
 
 /** Monitors network connectivity between the nodes, and their firewall rules for IPv6. */
-export const paths = {
+export const connectivity = {
   controllers: ({ raft, peers }) => ({
     paths: new ConnectivityController(raft),
     "unfiltered ports": unfilteredPortsWatch(peers),
@@ -21,6 +21,7 @@ export const paths = {
   nodeCauses: connectivityCauses,
   firstProblems: partialReachabilityProblems,
   serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),
+  storedTimes: [{ kind: NODE_PROBLEMS, events: ["since"] }],
 } satisfies ManagerFeature;
 
 /**

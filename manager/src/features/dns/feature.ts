@@ -1,3 +1,4 @@
+import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import type { ManagerFeature } from "../../feature.ts";
 import { DnsController } from "./controller.ts";
 import { dnsProblems, explainRecords } from "./describe.ts";
@@ -19,4 +20,8 @@ export const dns = {
   problems: dnsProblems,
   explainHost: explainRecords,
   serve: dnsQueries,
+  storedTimes: [
+    { kind: PUBLISHED_HOSTS, events: ["since"], deadlines: ["until"] },
+    { kind: DNS_HOLD_DOWNS, events: ["healthySince"] },
+  ],
 } satisfies ManagerFeature<{ openDnsProvider: OpenDnsProvider }>;

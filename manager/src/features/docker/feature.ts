@@ -17,6 +17,7 @@ import { checkNotMigrating, migrationOf } from "../stacks/migrations.ts";
 import { DockerAdmin } from "./admin.ts";
 import { adoptCertificates } from "./certificates.ts";
 import { MIGRATION } from "./migration/steps.ts";
+import { originalDockerNode } from "./original-node.ts";
 import { originOf, withDiscovery } from "./plan/discovery.ts";
 import { secondWriterProblems, watchSecondWriters } from "./second-writers.ts";
 
@@ -97,6 +98,7 @@ export const docker = {
   requests: { migrate: { propose: migrate, retries: true } },
   fitDeployment: (content, { stack }, view) => applyDiscovery(content, originOf(view, stack)),
   holdDeployment: awaitsDocker,
+  preferredNode: originalDockerNode,
   loops: ({ isDryRun, checks }) =>
     isDryRun
       ? []

@@ -1,3 +1,4 @@
+import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import type { ManagerFeature } from "../../feature.ts";
 import { procedureController, procedureLoop } from "../procedures/workflow.ts";
 import { drainNode } from "./requests.ts";
@@ -8,4 +9,5 @@ export const drains = {
   requests: { drainNode: { propose: drainNode, retries: true } },
   loops: ({ isDryRun, checks }) => (isDryRun ? [] : [{ name: "drains", run: procedureLoop(DRAIN, checks) }]),
   controllers: (manager) => ({ retirements: procedureController(DRAIN, manager) }),
+  storedTimes: [{ kind: NODE_PAUSES, deadlines: ["until"] }],
 } satisfies ManagerFeature;

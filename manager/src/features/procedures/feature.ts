@@ -35,4 +35,5 @@ const history: Loop = (view, changed) => {
 export const procedures = {
   requests: { cancelProcedure: { propose: cancelProcedure, retries: true } },
   loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "procedure history", run: history }]),
+  storedTimes: [{ kind: PROCEDURES, events: ["stepSince", "heldSince", "failingSince"] }],
 } satisfies ManagerFeature;

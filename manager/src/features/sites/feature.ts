@@ -1,3 +1,6 @@
+import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
+import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
+import { EJECTED_TASKS, SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import type { ManagerFeature } from "../../feature.ts";
 import { AcmeController } from "./acme/controller.ts";
 import type { OrderByDns } from "./acme/lego.ts";
@@ -44,4 +47,10 @@ export const sites = {
   risks: closedPortRisks,
   routeChanges,
   serve: (manager) => new RouteQueries(manager),
+  storedTimes: [
+    { kind: CLOSED_PORTS, events: ["since"] },
+    { kind: SITE_FAILURES, events: ["since"] },
+    { kind: EJECTED_TASKS, events: ["since"] },
+    { kind: ACME_CERTIFICATES, events: ["since"], deadlines: ["retryAt", "askAt"] },
+  ],
 } satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns; findDnsProviders: FindDnsProviders }>;

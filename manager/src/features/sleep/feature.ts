@@ -1,3 +1,4 @@
+import { SLEEPS } from "@creel/shared/kinds/sleep";
 import { ProxyActivity } from "../../diagnostics/proxies/activity.ts";
 import type { ManagerFeature } from "../../feature.ts";
 import { DemandWatch } from "./demand-watch.ts";
@@ -23,4 +24,5 @@ export const sleep = {
   }),
   serviceCauses: sleepCauses,
   assess: assessSleeper,
+  storedTimes: [{ kind: SLEEPS, events: ["since"], deadlines: ["retryAt"] }],
 } satisfies ManagerFeature;

@@ -1,4 +1,6 @@
 import { CANARIES, REPLICA_RESTARTS } from "@creel/shared/features";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { withWrites } from "../../control/proposal.ts";
 import { changeRunState, restartReplica } from "../../control/restart.ts";
 import type { ManagerFeature } from "../../feature.ts";
@@ -59,4 +61,13 @@ export const stacks = {
   problems: exitedServerProblems,
   risks: forgottenCanaries,
   serve: nodeResourceQueries,
+  storedTimes: [
+    {
+      kind: DEPLOYMENTS,
+      events: ["startedAt", "endedAt", "appliedAt", "servingSince"],
+      deadlines: ["probationUntil"],
+    },
+    { kind: ROLLOUTS, events: ["phaseSince", "lookedAt"] },
+    { kind: SITE_WATCHES, events: ["passedAt"] },
+  ],
 } satisfies ManagerFeature;

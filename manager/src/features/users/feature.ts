@@ -1,3 +1,4 @@
+import { USERS } from "@creel/shared/kinds/users";
 import type { ManagerFeature } from "../../feature.ts";
 import { userAdmin } from "./admin.ts";
 import { checkStackCase, checkVolumeOwners, imageWarnings } from "./checks.ts";
@@ -14,4 +15,5 @@ export const users = {
   },
   loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "owners", run: owners() }]),
   serve: userAdmin,
+  storedTimes: [{ kind: USERS, events: ["ownersSince", "lastRemoval"] }],
 } satisfies ManagerFeature;

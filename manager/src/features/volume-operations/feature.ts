@@ -1,3 +1,4 @@
+import { OPERATIONS } from "@creel/shared/kinds/backups";
 import type { ManagerFeature } from "../../feature.ts";
 import { workflowLoop } from "../../workflows/loop.ts";
 import { VolumeController } from "./controller.ts";
@@ -7,4 +8,5 @@ import { VOLUME_OPERATIONS } from "./phases.ts";
 export const volumeOperations = {
   loops: ({ isDryRun }) => (isDryRun ? [] : [{ name: "volume holds", run: workflowLoop(VOLUME_OPERATIONS) }]),
   controllers: () => ({ "volume operations": new VolumeController() }),
+  storedTimes: [{ kind: OPERATIONS, events: ["phaseSince", "stoppedAt"] }],
 } satisfies ManagerFeature;

@@ -10,17 +10,16 @@
 // | any other                                  | anywhere, as in Swarm        |                          |
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
-import { BACKUP_CONFIG_ID, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
-  findHome,
   lastWrittenOn,
   mountsFolder,
   nodePathsOf,
   pathUser,
+  restoredDirectories,
   usersOfPath,
 } from "../../state/locations/directories.ts";
 import { locksVolumes, operationsIn, replacementText } from "../../state/locations/mod.ts";
@@ -29,7 +28,6 @@ import {
   hasLeft,
   isDrained,
   isPerNode,
-  isReady,
   type StoreView,
   stackOf,
   type TaskRecord,
@@ -109,25 +107,16 @@ export class DirectoryPlacement {
 }
 
 function restoredNodes(view: StoreView, task: TaskRecord): DataNodes | undefined {
-  const writer = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer;
-  const homes = view
-    .list(BACKUP_RECORDS)
-    .flatMap(({ home, last }) =>
-      home && last && mountsFolder(task, last.volume) ? { home, last, ...findHome(view, home) } : [],
-    );
-  const limits = [...Map.groupBy(homes, ({ last }) => last.volume)].flatMap(([path, all]): DataNodes[] => {
-    const present = all.flatMap(({ node, hasDisk }) => (node && hasDisk && isReady(node) ? node.id : []));
-    const isInherited = writer !== undefined && all.some(({ last }) => last.writer !== writer);
-    const hasMoved = present.length > 0 && all.some(({ home, last }) => home.hostname !== last.hostname);
-    if (!isInherited && !hasMoved) return [];
-    const where = all.map(({ home }) => home.hostname).join(", ");
-    const text =
-      present.length > 0
-        ? `the data of ${path} is on ${where}`
-        : `the data of ${path} was on ${where}: restore its backup with creel backup restore ${path}, or accept the loss with creel backup run --accept ${path}`;
-    return [{ ids: new Set(present), text }];
-  });
-  return commonNodes(limits);
+  return commonNodes(
+    restoredDirectories(view, task).map(({ path, nodeIds, hostnames }) => {
+      const where = hostnames.join(", ");
+      const text =
+        nodeIds.length > 0
+          ? `the data of ${path} is on ${where}`
+          : `the data of ${path} was on ${where}: restore its backup with creel backup restore ${path}, or accept the loss with creel backup run --accept ${path}`;
+      return { ids: new Set(nodeIds), text };
+    }),
+  );
 }
 
 /**

@@ -1,30 +1,24 @@
 import type { Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
-import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
-import { dataVolumes, locksVolumes } from "../../state/locations/mod.ts";
+import { dataVolumes, mayReleaseData } from "../../state/locations/mod.ts";
 import {
   type ChangeSet,
-  changesOf,
   couldNotStart,
-  hasChangesOf,
   inBatches,
   isReady,
   isWanted,
   occupiesNode,
   type StoreView,
-  stackOf,
   type TaskGroup,
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { Affinities } from "./affinity.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
+import type { PlacementHooks } from "./hooks.ts";
 import { oldest, Pending, type PendingTasks } from "./pending.ts";
 import { Ranking } from "./ranking.ts";
 import { type AwaitedTasks, Replacements } from "./replacements.ts";
@@ -48,7 +42,12 @@ type Scheduler = (
 type ContainerSource = (view: StoreView, task: TaskRecord) => TaskRecord | undefined;
 
 /** Assigns pending tasks to nodes, or records why no node is suitable. */
-export function scheduler(containerSource: ContainerSource, awaitedTasks: AwaitedTasks): Scheduler {
+export function scheduler(
+  containerSource: ContainerSource,
+  awaitedTasks: AwaitedTasks,
+  features: readonly PlacementHooks[],
+): Scheduler {
+  const hooks = features.filter((feature) => feature.preferredNode);
   const usage = new Usage();
   const pending = new Pending();
   let index = -1;
@@ -71,6 +70,7 @@ export function scheduler(containerSource: ContainerSource, awaitedTasks: Awaite
       usage,
       affinities,
       volumes: new VolumePlacement(view),
+      hooks,
       now,
       containerSource,
       awaitedTasks,
@@ -102,10 +102,7 @@ export function scheduler(containerSource: ContainerSource, awaitedTasks: Awaite
 /** Whether a change may have freed resources, so that pending tasks fit. */
 function mayFreeResources(changed: ChangeSet): boolean {
   if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
-  if (hasChangesOf(changed, STACK_RECORDS)) return true;
-  if (changesOf(BACKUP_RECORDS, changed).some(({ before }) => before?.home)) return true;
-  const holds = (operation: Operation | undefined) => operation !== undefined && locksVolumes(operation);
-  if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
+  if (mayReleaseData(changed)) return true;
   // volumes may have been relabelled as caches, which lifts their placement restriction
   for (const { before, after } of changed.services.values()) {
     if (!before || !after) continue;
@@ -138,6 +135,7 @@ interface RoundContext {
   usage: Usage;
   affinities: Affinities;
   volumes: VolumePlacement;
+  hooks: PlacementHooks[];
   containerSource: ContainerSource;
   awaitedTasks: AwaitedTasks;
   now: Millis;
@@ -211,22 +209,15 @@ function assignToContainer(
   requirements: Requirements,
   task: TaskRecord,
 ): TaskAssignment[] {
-  const { view, usage, now } = round;
-  const nodeId = restartedTask(round, task)?.nodeId ?? originalDockerNode(view, task);
+  const { usage, now } = round;
+  const nodeId = restartedTask(round, task)?.nodeId ?? preferredNode(round, task);
   if (!nodeId || usage.node(nodeId)?.failurePenalty(requirements, now)) return [];
   const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
   return typeof result === "string" ? [] : [result];
 }
 
-/** The first task of a migrated replica gets the files of Docker's container, on that container's node. */
-function originalDockerNode(view: StoreView, { serviceId, slot, madeBy }: TaskRecord): string | undefined {
-  const service = view.service(serviceId);
-  const origin = view.of(DOCKER_ORIGINS).get(stackOf(service) ?? "");
-  if (!origin || origin.returned || service?.previousSpec || madeBy?.kind !== CauseKind.CAUSE_MODE)
-    return undefined;
-  return origin.plan?.containers.find(
-    ({ layer, nodeId }) => layer?.replica === `${service?.spec.name}.${slot || nodeId}`,
-  )?.nodeId;
+function preferredNode({ view, hooks }: RoundContext, task: TaskRecord): string | undefined {
+  return hooks.map((each) => each.preferredNode?.(view, task)).find(Boolean);
 }
 
 /** Returns a task's assignment, or the reason why there is none. */
@@ -271,7 +262,7 @@ function assignToVolumes(
     const needs = { ...own, data: restrictToNamespaceOwners(view, task, volumes.nodesFor(task)) };
     let result = assignToPresetNode(usage, needs, {
       id: task.id,
-      nodeId: originalDockerNode(view, task) ?? "",
+      nodeId: preferredNode(round, task) ?? "",
     });
     if (typeof result === "string") result = bestNodePlacer(round, needs)(task);
     if (typeof result === "string") return result;

@@ -1,17 +1,16 @@
 // The nodes that have a volume's data, and the advice for a task that cannot get to it.
 import { isNonEmpty } from "@creel/shared";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import { expandedUsesOf } from "@creel/shared/owners";
 import {
   createdOn,
   failsOver,
   forgottenMoveAdvice,
   hasUnreportedVolumes,
+  isExternal,
   restoreOffer,
   stateOf,
 } from "../../state/locations/mod.ts";
-import { isDown, type StoreView, stackOf } from "../../state/store/mod.ts";
+import { isDown, type StoreView } from "../../state/store/mod.ts";
 import type { DataNodes } from "./requirements.ts";
 
 /** The nodes that have these copies; the text says what to do if none of them can be used. */
@@ -49,14 +48,6 @@ export function nodesWithExternal(view: StoreView, name: string, service: Servic
     ids: new Set(nodes.map(({ id }) => id)),
     text: `its node has no external volume ${name}: to start with an empty one, run creel volume create ${name} there`,
   };
-}
-
-/** Whether the service's files leave it to the user to create the volume. */
-function isExternal(view: StoreView, name: string, service: Service): boolean {
-  const record = view.of(STACK_RECORDS).get(stackOf(service) ?? "");
-  if (!record?.externalVolumes.includes(name)) return false;
-  // a rollback does not change the record
-  return !expandedUsesOf(view, service.spec).some((use) => use.name === name && use.declared);
 }
 
 function missingText(view: StoreView, name: string, copy: VolumeCopy): string {

@@ -1,12 +1,12 @@
 import { type Millis, maxOf, minOf } from "@creel/shared";
-import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 import { volumesOfAllReplicas } from "../../state/feature-state/compose-services.ts";
+import { plannedServices } from "../../state/feature-state/planned-services.ts";
 import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import {
   createdOn,
@@ -120,7 +120,7 @@ export class VolumePlacement {
     if (stack === undefined) return [];
     const joins = ({ spec }: Service) => joinedServices(spec?.task?.container);
     this.#joining ??= this.#view.services().filter((each) => joins(each).length > 0);
-    const joining = [...this.#joining, ...plannedServices(this.#view, service)];
+    const joining = [...this.#joining, ...plannedBeside(this.#view, service)];
     return [
       ...joining.filter((other) => joins(other).includes(service.spec.name)),
       ...joins(service).flatMap((name) => this.#view.serviceByName(name) ?? []),
@@ -155,7 +155,7 @@ export class VolumePlacement {
     if (!service || isPerNode(service) || stack === undefined || !dataVolumes(this.#view, task).some(isNew))
       return 0;
     // no need to wait: the deployment lists the stack's remaining services
-    if (currentDeployment(this.#view, stack)) return 0;
+    if (plannedServices(this.#view, stack)) return 0;
     const createdAt = (each: Service) => each.meta?.createdAt ?? 0;
     const last = maxOf(this.#view.servicesOfStack(stack).map(createdAt), 0);
     return Math.min(last + STACK_PAUSE_MS, createdAt(service) + MAX_STACK_WAIT_MS);
@@ -245,7 +245,7 @@ export class VolumePlacement {
     return this.#colocated.getOrInsertComputed(service.id, () => {
       // keyed by name, since a service may appear with both its current and its planned spec
       const byName = new Map([[service.spec.name, service]]);
-      const planned = plannedServices(this.#view, service);
+      const planned = plannedBeside(this.#view, service);
       const sharing = ({ source }: { source: string }) => [
         ...planned.filter(({ spec }) => policyOf(spec).data.volumes.some((mount) => mount.source === source)),
         ...Locations.of(this.#view).servicesOf(source),
@@ -287,15 +287,9 @@ function nodeOfAnonymousVolumes(view: StoreView, task: TaskRecord): DataNodes | 
     : undefined;
 }
 
-/** The stack's other services that the current deployment has yet to create or update, with their planned specs. */
-function plannedServices(view: StoreView, service: Service): Service[] {
-  const deployment = currentDeployment(view, stackOf(service));
-  const steps = deployment?.steps.filter(({ changes, attempts }) => changes && attempts === 0) ?? [];
-  return contentOf(view, deployment?.content ?? "")
-    .services.filter(
-      ({ spec }) => spec.name !== service.spec.name && steps.some((step) => step.service === spec.name),
-    )
-    .map(({ spec }) => Service.fromPartial({ id: spec.name, spec }));
+/** The stack's other services that a deployment has yet to create or update. */
+function plannedBeside(view: StoreView, service: Service): Service[] {
+  return plannedServices(view, stackOf(service))?.filter(({ spec }) => spec.name !== service.spec.name) ?? [];
 }
 
 /** Whether the volume's name comes from a template, which makes the volume exclusive to the task. */

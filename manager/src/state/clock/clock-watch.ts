@@ -1,6 +1,6 @@
 import { type Clock, elapsed, type Logger, type Millis, messageOf, sleep } from "@creel/shared";
 import type { Replica } from "../replica/replica.ts";
-import { MIN_STEP_MS, needsRewind, rewind } from "./rewind.ts";
+import { MIN_STEP_MS, needsRewind, rewind, type StoredTimes } from "./rewind.ts";
 
 const CHECK_MS = 2_000;
 
@@ -8,6 +8,8 @@ export interface ClockWatchOptions {
   replica: Replica;
   clock: Clock;
   logger: Logger;
+  /** The times in the records of features. */
+  storedTimes: StoredTimes[];
   /** Starts and stops the leader's work. */
   setRunning(isRunning: boolean): void;
 }
@@ -32,7 +34,7 @@ export class ClockWatch {
 
   /** `signal` aborts when the leadership ends. */
   async run(signal: AbortSignal): Promise<void> {
-    const { replica, clock, logger, setRunning } = this.#options;
+    const { replica, clock, logger, storedTimes, setRunning } = this.#options;
     for (this.#offset += this.#step(); !signal.aborted; await sleep(clock, CHECK_MS, signal)) {
       const stepMs = this.#step();
       this.#offset += stepMs;
@@ -45,7 +47,7 @@ export class ClockWatch {
       setRunning(false);
       if (isBehind)
         await replica
-          .propose(rewind(replica.view(), clock.now()))
+          .propose(rewind(replica.view(), clock.now(), storedTimes))
           .catch((error: unknown) =>
             logger.warn({ error: messageOf(error) }, "cannot adjust the stored times; retrying"),
           );

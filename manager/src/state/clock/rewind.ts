@@ -4,57 +4,32 @@
 import { type Millis, maxOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
-import { ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
-import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
-import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { DNS_HOLD_DOWNS, PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { HEALTH_RECORDS } from "@creel/shared/kinds/health";
-import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
-import { PROCEDURES } from "@creel/shared/kinds/procedures";
-import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
-import { ACME_CERTIFICATES, NODE_PAUSES } from "@creel/shared/kinds/routes";
-import { EJECTED_TASKS, SITE_FAILURES } from "@creel/shared/kinds/site-failures";
-import { SLEEPS } from "@creel/shared/kinds/sleep";
-import { USERS } from "@creel/shared/kinds/users";
 import { mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
 
 /** Smaller clock jumps are tolerated without a rewind. */
 export const MIN_STEP_MS = 10_000;
 
 /**
- * The event-time and deadline fields of each kind. Excludes the times of backed-up data, and the expiry of previews and users:
- * if the clock is now behind, its later correction would expire them early.
+ * The fields of a stored kind that hold the times of events, and deadlines. Leave out the times of backed-up data, and the expiry
+ * of previews and users: if the clock is now behind, its later correction would expire them early.
  */
-const KINDS: [kind: Kind<Stored>, events: string[], deadlines: string[]][] = [
-  [DEPLOYMENTS, ["startedAt", "endedAt", "appliedAt", "servingSince"], ["probationUntil"]],
-  [ROLLOUTS, ["phaseSince", "lookedAt"], []],
-  [SITE_WATCHES, ["passedAt"], []],
-  [CLOSED_PORTS, ["since"], []],
-  [SITE_FAILURES, ["since"], []],
-  [HEALTH_RECORDS, ["since", "changedAt", "restartedAt"], []],
-  [EJECTED_TASKS, ["since"], []],
-  [SLEEPS, ["since"], ["retryAt"]],
-  [NODE_PROBLEMS, ["since"], []],
-  [NODE_PAUSES, [], ["until"]],
-  [PUBLISHED_HOSTS, ["since"], ["until"]],
-  [DNS_HOLD_DOWNS, ["healthySince"], []],
-  [ALERTS, ["since", "endedAt"], []],
-  [ALERT_SILENCES, [], ["until"]],
-  [ACME_CERTIFICATES, ["since"], ["retryAt", "askAt"]],
-  [OPERATIONS, ["phaseSince", "stoppedAt"], []],
-  [PROCEDURES, ["stepSince", "heldSince", "failingSince"], []],
-  [BACKUP_CONFIGS, ["backedUpUntil", "verifiedUntil"], []],
-  [BACKUP_RECORDS, ["at"], []],
-  [USERS, ["ownersSince", "lastRemoval"], []],
-];
+export interface StoredTimes {
+  kind: Kind<Stored>;
+  events?: string[];
+  deadlines?: string[];
+}
+
+/** The kinds that the core's loops write. Features declare theirs with the hook `storedTimes`. */
+const CORE_TIMES: StoredTimes[] = [{ kind: HEALTH_RECORDS, events: ["since", "changedAt", "restartedAt"] }];
 
 export function needsRewind(view: StoreView, now: Millis): boolean {
   return view.time - now >= MIN_STEP_MS;
 }
 
 /** The actions, for a single log entry, that shift stored times so that none of the events lies after `now`. */
-export function rewind(view: StoreView, now: Millis): Action[] {
+export function rewind(view: StoreView, now: Millis, ofFeatures: StoredTimes[]): Action[] {
+  const kinds = [...CORE_TIMES, ...ofFeatures];
   const step = view.time - now;
   const times = new Set([view.time]);
   const collect = (time: Millis): Millis => {
@@ -62,9 +37,9 @@ export function rewind(view: StoreView, now: Millis): Action[] {
     return time;
   };
   mapCoreTimes(view, collect);
-  for (const [kind, events] of KINDS) mapTimes(view.list(kind), new Set(events), collect);
+  for (const { kind, events } of kinds) mapTimes(view.list(kind), new Set(events), collect);
   const table = rewound([...times], now, step);
-  const writes = KINDS.flatMap(([kind, events, deadlines]) =>
+  const writes = kinds.flatMap(({ kind, events, deadlines }) =>
     view.list(kind).flatMap((object) => {
       const moved = mapTimes(object, new Set(events), (time) => table.get(time) ?? time);
       const isAhead = object.meta.updatedAt > now;

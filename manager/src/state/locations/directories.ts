@@ -6,7 +6,7 @@ import type { Node, Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objec
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
-import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { BACKUP_CONFIG_ID, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
 import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
 import { placeOn } from "@creel/shared/places";
@@ -133,4 +133,29 @@ export function lastWrittenOn(view: StoreView, serviceId: string, path: string):
   if (records.some(({ home }) => home?.nodeId === last.id)) return last;
   const restored = records.find(({ meta }) => meta.createdAt > writtenAt(last))?.home;
   return restored ? findHome(view, restored).node : last;
+}
+
+/** A host directory that was restored on another node, or whose cluster was restored. */
+interface RestoredDirectory {
+  path: string;
+  /** The ready nodes that have its data. */
+  nodeIds: string[];
+  /** The nodes that are recorded as its home, whether or not they have the data. */
+  hostnames: string[];
+}
+
+/** The restored directories among those that the task mounts. */
+export function restoredDirectories(view: StoreView, task: TaskRecord): RestoredDirectory[] {
+  const writer = view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.writer;
+  const homes = view
+    .list(BACKUP_RECORDS)
+    .flatMap(({ home, last }) =>
+      home && last && mountsFolder(task, last.volume) ? { home, last, ...findHome(view, home) } : [],
+    );
+  return [...Map.groupBy(homes, ({ last }) => last.volume)].flatMap(([path, all]) => {
+    const nodeIds = all.flatMap(({ node, hasDisk }) => (node && hasDisk && isReady(node) ? node.id : []));
+    const isInherited = writer !== undefined && all.some(({ last }) => last.writer !== writer);
+    const hasMoved = nodeIds.length > 0 && all.some(({ home, last }) => home.hostname !== last.hostname);
+    return isInherited || hasMoved ? { path, nodeIds, hostnames: all.map(({ home }) => home.hostname) } : [];
+  });
 }
