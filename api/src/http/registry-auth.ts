@@ -1,5 +1,5 @@
 import { type CreelError, invalid } from "@creel/shared";
-import { maybe, Type, Wrong } from "@creel/shared/api/schema";
+import { maybe, SchemaViolation, Type } from "@creel/shared/api/schema";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import { isObject } from "@creel/shared/objects";
 
@@ -79,7 +79,7 @@ export function toRegistryAuth(config: unknown, header = "X-Registry-Auth"): Reg
   if (config === null) return undefined;
   if (!isObject(config)) throw invalidAuth("it is not a JSON object", header);
   const fields = AuthSchema.read(config);
-  if (fields instanceof Wrong) throw invalidAuth(`${fields.place} ${fields.text}`, header);
+  if (fields instanceof SchemaViolation) throw invalidAuth(`${fields.place} ${fields.text}`, header);
   const auth: RegistryAuth = {
     username: fields.username ?? "",
     password: fields.password ?? "",

@@ -1,6 +1,6 @@
 import type { BuildRequest } from "@creel/builder";
 import { invalid } from "@creel/shared";
-import { type Static, Wrong } from "@creel/shared/api/schema";
+import { SchemaViolation, type Static } from "@creel/shared/api/schema";
 import { newImageName } from "@creel/shared/image-reference";
 import { checkPath, firstText, flag, integer, type Query, texts } from "../http/query.ts";
 import { BuildParameters } from "../schema/build.ts";
@@ -137,7 +137,7 @@ function json<Name extends keyof typeof BuildParameters>(
   }
   if (parsed === null) return undefined;
   const found = BuildParameters[name].read(parsed);
-  if (found instanceof Wrong)
+  if (found instanceof SchemaViolation)
     throw invalid(`invalid value for ${name}: ${`${found.place} ${found.text}`.trim()}`);
   return found as Static<(typeof BuildParameters)[Name]>;
 }

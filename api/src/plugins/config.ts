@@ -1,6 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import { type PluginConfig, PluginConfigSchema, type Privilege } from "@creel/shared/api/plugins";
-import { Wrong } from "@creel/shared/api/schema";
+import { SchemaViolation } from "@creel/shared/api/schema";
 
 /**
  * Reads a plugin's config.json, and rejects a plugin that cannot run here. A plugin of an unknown kind runs,
@@ -9,7 +9,7 @@ import { Wrong } from "@creel/shared/api/schema";
 export function readConfig(name: string, json: string): PluginConfig {
   const invalidPlugin = (why: string) => invalid(`plugin ${name}: ${why}`);
   const config = PluginConfigSchema.read(parse(json));
-  if (config instanceof Wrong)
+  if (config instanceof SchemaViolation)
     throw invalidPlugin(`in its config.json, ${config.place || "the content"} ${config.text}`);
   const { Socket, ProtocolScheme } = config.Interface ?? {};
   const kinds = kindsOf(config);
@@ -29,7 +29,7 @@ export function readConfig(name: string, json: string): PluginConfig {
 /** Like readConfig without validation, for lists: an unreadable configuration is treated as empty. */
 export function storedConfig(json: string): PluginConfig {
   const config = PluginConfigSchema.read(parse(json));
-  return config instanceof Wrong ? {} : config;
+  return config instanceof SchemaViolation ? {} : config;
 }
 
 function parse(json: string): unknown {

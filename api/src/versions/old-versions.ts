@@ -5,7 +5,7 @@ import {
 } from "@creel/shared/api/container-config";
 import type { Container } from "@creel/shared/api/containers";
 import type { Image, ImageEntry } from "@creel/shared/api/images";
-import { Wrong } from "@creel/shared/api/schema";
+import { SchemaViolation } from "@creel/shared/api/schema";
 import type { DiskUsage } from "@creel/shared/api/system";
 import type { FastifyRequest } from "fastify";
 import type { Query } from "../http/query.ts";
@@ -26,7 +26,8 @@ export const OLD_VERSIONS: (Change & { before: string })[] = [
     // these clients send 0, which now removes the limit, with every update
     request(request) {
       const body = UpdateContainerSchema.read(request.body ?? {});
-      if (!(body instanceof Wrong) && body.PidsLimit === 0) request.body = { ...body, PidsLimit: null };
+      if (!(body instanceof SchemaViolation) && body.PidsLimit === 0)
+        request.body = { ...body, PidsLimit: null };
     },
   },
   {
@@ -120,7 +121,7 @@ function changeCreate(change: (hostConfig: HostConfig) => void): (request: Fasti
   return (request) => {
     const body = CreateContainerSchema.read(request.body ?? {});
     // the route reports the validation error
-    if (body instanceof Wrong) return;
+    if (body instanceof SchemaViolation) return;
     const HostConfig = { ...body.HostConfig };
     change(HostConfig);
     request.body = { ...body, HostConfig };

@@ -1,7 +1,7 @@
 import { isObject } from "../util/objects.ts";
 
 /** A validation failure. Schemas return it instead of throwing. */
-export class Wrong {
+export class SchemaViolation {
   /** The violated requirement, such as "must be string". */
   readonly text: string;
   /** The path of the field; `""` for the value itself. */
@@ -19,7 +19,7 @@ export class Wrong {
 /** Describes valid values. `T` is their type, which {@link Static} returns. */
 export interface Schema<T = unknown> {
   /** Returns the value with its fields named as in the schema and without unknown ones, or the first error in it. */
-  read(value: unknown): T | Wrong;
+  read(value: unknown): T | SchemaViolation;
   /** Whether the field may be absent from an object. */
   optional?: boolean;
   /** Never set; it exists only for type inference. */
@@ -45,18 +45,20 @@ interface ObjectSchema<F extends Fields> extends Schema<Flat<ObjectOf<F>>> {
   readonly fields: F;
 }
 
-const prefixPath = (step: string, { text, place, unsupported }: Wrong): Wrong =>
-  new Wrong(text, place === "" ? step : `${step}.${place}`, unsupported);
+const prefixPath = (step: string, { text, place, unsupported }: SchemaViolation): SchemaViolation =>
+  new SchemaViolation(text, place === "" ? step : `${step}.${place}`, unsupported);
 const fromPredicate = <T>(text: string, test: (value: unknown) => boolean): Schema<T> => ({
-  read: (value) => (test(value) ? (value as T) : new Wrong(text)),
+  read: (value) => (test(value) ? (value as T) : new SchemaViolation(text)),
 });
 
 function text(limits: { maxLength?: number } = {}): Schema<string> {
   const { maxLength = Number.POSITIVE_INFINITY } = limits;
   return {
     read(value) {
-      if (typeof value !== "string") return new Wrong("must be string");
-      return value.length > maxLength ? new Wrong(`must not have more than ${maxLength} characters`) : value;
+      if (typeof value !== "string") return new SchemaViolation("must be string");
+      return value.length > maxLength
+        ? new SchemaViolation(`must not have more than ${maxLength} characters`)
+        : value;
     },
   };
 }
@@ -73,9 +75,9 @@ function numeric(what: "number" | "integer", limits: Limits): Schema<number> {
   const fits = what === "integer" ? Number.isInteger : Number.isFinite;
   return {
     read(value) {
-      if (!fits(value)) return new Wrong(`must be ${what}`);
-      if ((value as number) < minimum) return new Wrong(`must be >= ${minimum}`);
-      if ((value as number) > maximum) return new Wrong(`must be <= ${maximum}`);
+      if (!fits(value)) return new SchemaViolation(`must be ${what}`);
+      if ((value as number) < minimum) return new SchemaViolation(`must be >= ${minimum}`);
+      if ((value as number) > maximum) return new SchemaViolation(`must be <= ${maximum}`);
       return value as number;
     },
   };
@@ -84,11 +86,11 @@ function numeric(what: "number" | "integer", limits: Limits): Schema<number> {
 function list<T>(item: Schema<T>): Schema<T[]> {
   return {
     read(value) {
-      if (!Array.isArray(value)) return new Wrong("must be array");
+      if (!Array.isArray(value)) return new SchemaViolation("must be array");
       const items: T[] = [];
       for (const each of value) {
         const found = item.read(each);
-        if (found instanceof Wrong) return prefixPath(`${items.length}`, found);
+        if (found instanceof SchemaViolation) return prefixPath(`${items.length}`, found);
         items.push(found);
       }
       return items;
@@ -109,17 +111,19 @@ function object<F extends Fields>(fields: F): ObjectSchema<F> {
   return {
     fields,
     read(value) {
-      if (!isObject(value)) return new Wrong("must be object");
+      if (!isObject(value)) return new SchemaViolation("must be object");
       const result: Record<string, unknown> = {};
       for (const [key, each] of Object.entries(value)) {
         const name = Object.hasOwn(fields, key) ? key : names.get(fold(key));
         if (name === undefined || each === undefined) continue;
         const found = fields[name]!.read(each);
-        if (found instanceof Wrong) return prefixPath(name, found);
+        if (found instanceof SchemaViolation) return prefixPath(name, found);
         if (found !== undefined) result[name] = found;
       }
       const missing = required.find((name) => result[name] === undefined);
-      return missing === undefined ? (result as Flat<ObjectOf<F>>) : new Wrong("is required", missing);
+      return missing === undefined
+        ? (result as Flat<ObjectOf<F>>)
+        : new SchemaViolation("is required", missing);
     },
   };
 }
@@ -128,14 +132,14 @@ function object<F extends Fields>(fields: F): ObjectSchema<F> {
 function record<T>(key: Schema<string>, item: Schema<T>): Schema<Record<string, T>> {
   return {
     read(value) {
-      if (!isObject(value)) return new Wrong("must be object");
+      if (!isObject(value)) return new SchemaViolation("must be object");
       const entries: [string, T][] = [];
       for (const [name, each] of Object.entries(value)) {
         const badName = key.read(name);
-        if (badName instanceof Wrong)
-          return prefixPath(name.slice(0, 64), new Wrong(`as a name ${badName.text}`));
+        if (badName instanceof SchemaViolation)
+          return prefixPath(name.slice(0, 64), new SchemaViolation(`as a name ${badName.text}`));
         const found = item.read(each);
-        if (found instanceof Wrong) return prefixPath(name, found);
+        if (found instanceof SchemaViolation) return prefixPath(name, found);
         entries.push([name, found]);
       }
       return Object.fromEntries(entries);
@@ -152,7 +156,8 @@ function isEmpty(value: unknown): boolean {
 function unsupported(reason: string): OptionalSchema<undefined> {
   return {
     optional: true,
-    read: (value) => (isEmpty(value) ? undefined : new Wrong(`is not supported: ${reason}`, "", true)),
+    read: (value) =>
+      isEmpty(value) ? undefined : new SchemaViolation(`is not supported: ${reason}`, "", true),
   };
 }
 
@@ -160,10 +165,10 @@ function unsupported(reason: string): OptionalSchema<undefined> {
 function union<S extends Schema[]>(schemas: [...S]): Schema<Static<S[number]>> {
   return {
     read(value) {
-      let deepest: Wrong | undefined;
+      let deepest: SchemaViolation | undefined;
       for (const schema of schemas) {
         const found = schema.read(value);
-        if (!(found instanceof Wrong)) return found as Static<S[number]>;
+        if (!(found instanceof SchemaViolation)) return found as Static<S[number]>;
         if (!deepest || found.place.length > deepest.place.length) deepest = found;
       }
       return deepest!;

@@ -1,4 +1,4 @@
-import { maybe, StringMap, Type, Wrong } from "@creel/shared/api/schema";
+import { maybe, SchemaViolation, StringMap, Type } from "@creel/shared/api/schema";
 import type { Job } from "../job.ts";
 import { OTHER_BUILDER } from "../other-builder.ts";
 import { invalidValue, listOption, type Options } from "./values.ts";
@@ -19,7 +19,7 @@ function importsOption(options: Options): Job["cacheImports"] {
   const text = options.get("cache-imports") || "[]";
   try {
     const imports = Imports.read(JSON.parse(text));
-    if (!(imports instanceof Wrong))
+    if (!(imports instanceof SchemaViolation))
       return (imports ?? []).map(({ Type: type, Attrs }) => ({ type, attributes: Attrs ?? {} }));
   } catch {
     // it is not JSON
