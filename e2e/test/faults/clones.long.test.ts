@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel } from "../../src/clients/cli.ts";
 import { Ledger } from "../../src/database/ledger.ts";
@@ -60,7 +59,10 @@ describe("a clone of a worker with PostgreSQL", () => {
     await lab.kill("node2");
     await nodeState(lab, "node1", "node2", "down");
     for (const node of ["node1", "node3"]) await lab.restart(node);
-    await delay(20_000);
+    await eventually("the clone refuses to be the node", async () =>
+      assert.match(await creel(lab, "node3").ok("info", "-f", "{{.Swarm.Error}}"), /is a clone of node/),
+    );
+    await nodeState(lab, "node1", "node2", "down");
     assert.equal(await tasksOn("node3"), "");
     await lab.restart("node2");
     await ledger.client.verify(1);
