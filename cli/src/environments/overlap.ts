@@ -1,10 +1,10 @@
 // Detects resources that two environments on one cluster would share by accident.
 
 import { existsSync } from "node:fs";
-import { isWithin } from "@creel/shared/data-files";
 import { isCreelError } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
 import { isCommonPath } from "@creel/shared/mount-kinds";
+import { overlaps } from "@creel/shared/overlap";
 import type { LoadedStack } from "../compose/load.ts";
 import type { Model } from "../compose/model.ts";
 import { composeLabels } from "../policy.ts";
@@ -18,7 +18,7 @@ export interface ResourceUse {
   /** Distinguishes resources with the same name: a device's server, or a host's route paths. */
   detail?: string;
   /** Set for paths only. */
-  isReadOnly?: boolean;
+  readOnly?: boolean;
 }
 
 interface Mount {
@@ -68,11 +68,11 @@ export function usesOf(specs: ResourceReferences[], networks: Map<string, string
 function usesOfMount({
   Type,
   Source: name,
-  ReadOnly: isReadOnly = false,
+  ReadOnly: readOnly = false,
   VolumeOptions,
 }: Mount): ResourceUse[] {
   if (!name) return [];
-  if (Type === "bind") return isCommonPath(name) ? [] : [{ kind: "path", name, isReadOnly }];
+  if (Type === "bind") return isCommonPath(name) ? [] : [{ kind: "path", name, readOnly }];
   if (Type !== "volume") return [];
   const { device = "", o = "" } = VolumeOptions?.DriverConfig?.Options ?? {};
   const uses: ResourceUse[] = [{ kind: "volume", name }];
@@ -128,17 +128,12 @@ export function readOtherEnvironment(other: StackEnvironment, folder: string): L
   return loadOther(readable, folder) ?? loadOther(readable, folder, true);
 }
 
-function conflicts(a: ResourceUse, b: ResourceUse): boolean {
-  if (a.kind !== b.kind || a.name === "") return false;
-  if (a.kind !== "path") return a.name === b.name && a.detail === b.detail;
-  return !(a.isReadOnly && b.isReadOnly) && (isWithin(a.name, b.name) || isWithin(b.name, a.name));
-}
-
 /** Describes the resources in both lists, such as "the volume data", except the names in `shared`. */
 export function overlap(own: ResourceUse[], other: ResourceUse[], shared: string[]): string[] {
   const isShared = (use: ResourceUse) => shared.includes(use.name);
   const found = own.filter(
-    (use) => !isShared(use) && other.some((each) => !isShared(each) && conflicts(use, each)),
+    (use) =>
+      use.name !== "" && !isShared(use) && other.some((each) => !isShared(each) && overlaps(use, each)),
   );
   return [...new Set(found.map(({ kind, name }) => `the ${kind} ${name}`))];
 }

@@ -44,7 +44,7 @@ export async function checkEnvironmentIsolation(
   // If the client runs on a node, an uploaded directory may be one that another environment writes to.
   const sent = resolvedPaths
     .filter(({ kind }) => kind === "sent")
-    .map(({ shown }): ResourceUse => ({ kind: "path", name: resolve(folder, shown), isReadOnly: true }));
+    .map(({ shown }): ResourceUse => ({ kind: "path", name: resolve(folder, shown), readOnly: true }));
   // A preview's other resources are either private to it or were allowed by an admin.
   const wanted = [...usedBy(services), ...sent].filter(({ kind }) => !environment.preview || kind === "path");
   const present = usedBy(objects.services);

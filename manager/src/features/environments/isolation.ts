@@ -1,12 +1,12 @@
 // Rejects a stack's new uses of another environment's volumes, paths, networks, secrets and configs.
 
 import { CreelError } from "@creel/shared";
-import { isWithin } from "@creel/shared/data-files";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackRecord, StackSource } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { overlaps } from "@creel/shared/overlap";
 import { expandedUsesOf, matchesStack, ownersOf, type Use } from "@creel/shared/owners";
 import { sharedWith } from "@creel/shared/policy";
 import { isPreview } from "../../state/feature-state/mod.ts";
@@ -77,7 +77,7 @@ function check(
       if (owners.includes(stack)) return false;
       // An unrelated project that declares the resource as external uses it deliberately.
       if (owners.includes(other.id)) return isSibling || use.declared;
-      return theirs.some((each) => overlap(use, each));
+      return theirs.some((each) => overlaps(use, each));
     });
     if (taken.length > 0)
       throw new CreelError("environment_overlap", {
@@ -114,10 +114,4 @@ function isListed({ kind, name }: Use, shared: string[]): boolean {
 function isSharedByLabel(view: StoreView, { kind, name, declared }: Use, stack: string): boolean {
   if (declared || (kind !== "network" && kind !== "secret" && kind !== "config")) return false;
   return sharedWith(view[`${kind}ByName`](name)?.spec).some((given) => matchesStack(given, stack));
-}
-
-function overlap(a: Use, b: Use): boolean {
-  if (a.kind !== b.kind) return false;
-  if (a.kind !== "path") return a.name === b.name;
-  return !(a.readOnly && b.readOnly) && (isWithin(a.name, b.name) || isWithin(b.name, a.name));
 }
