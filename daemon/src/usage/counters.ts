@@ -1,6 +1,7 @@
 import { readFileSync, statfsSync } from "node:fs";
 import { freemem, totalmem } from "node:os";
 import { isCreelError, type Millis, Semaphore } from "@creel/shared";
+import type { ProcessorTime } from "@creel/shared/gen/cluster/v1/load.ts";
 import type { Traffic } from "@creel/shared/gen/cluster/v1/usage.ts";
 import type { Container, ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
@@ -8,7 +9,7 @@ import type { EngineClient } from "@creel/worker";
 
 const ENGINE_TIMEOUT_MS = 3_000;
 /** Kept low, so that engine threads remain free for starting containers. */
-const MAX_CONCURRENT = 4;
+export const MAX_CONCURRENT = 4;
 /** The unit of /proc/stat on all architectures that Creel runs on. */
 const TICKS_PER_SECOND = 100;
 
@@ -72,18 +73,24 @@ async function readEach<C, T>(containers: C[], call: (container: C) => Promise<T
   return (await Promise.all(containers.map(read))).flat();
 }
 
+/** One sample of a container's CPU usage, for the usage history, the metrics and the autoscaler. */
+export function cpuTimeOf({ cpuTotal, timeNanos }: ContainerStats): ProcessorTime {
+  return { seconds: cpuTotal / 1e9, readAt: Number(timeNanos) / 1e6 };
+}
+
 function countersOf({ id, name, spec, state }: Container, stats: ContainerStats): ContainerCounters {
   const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
   const io = (operation: string) =>
     sum(stats.ioBytes.filter((each) => each.operation.toLowerCase() === operation).map(({ value }) => value));
   const cache = stats.memoryDetails.total_inactive_file ?? stats.memoryDetails.inactive_file ?? 0;
+  const { seconds: cpuSeconds, readAt } = cpuTimeOf(stats);
   return {
     id,
     name,
     labels: spec?.labels ?? {},
     startedAt: Number(state?.startedNanos ?? 0) / 1e6,
-    readAt: Number(stats.timeNanos) / 1e6,
-    cpuSeconds: stats.cpuTotal / 1e9,
+    readAt,
+    cpuSeconds,
     memory: cache < stats.memory ? stats.memory - cache : stats.memory,
     unreclaimable: unreclaimableBytes(stats.memoryDetails),
     memoryLimit: stats.memoryLimit,

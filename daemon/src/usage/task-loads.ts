@@ -14,12 +14,11 @@ import type { NodeServer } from "@creel/shared/tls";
 import { LOAD_COLUMNS } from "@creel/shared/usage-series";
 import type { EngineClient } from "@creel/worker";
 import { findTask } from "../proxy/local-tasks.ts";
+import { cpuTimeOf, MAX_CONCURRENT } from "./counters.ts";
 import { type CustomMetricResult, fetchCustomMetric } from "./custom-metric.ts";
 import { UsageHistory } from "./history.ts";
 
 const ENGINE_TIMEOUT_MS = 2_000;
-/** Kept low, so that engine threads remain free for starting containers. */
-const MAX_CONCURRENT = 4;
 
 interface TaskLoadDependencies {
   engine: EngineClient;
@@ -75,9 +74,7 @@ async function readCpuTime(
   if (id === undefined) return undefined;
   try {
     const stats = await engine.containers.stats({ id }, { timeoutMs: ENGINE_TIMEOUT_MS });
-    return stats.running
-      ? { seconds: stats.cpuTotal / 1e9, readAt: Number(stats.timeNanos) / 1e6 }
-      : undefined;
+    return stats.running ? cpuTimeOf(stats) : undefined;
   } catch (error) {
     logger.debug({ task: taskId, error: messageOf(error) }, "cannot measure a task's processor time");
     return undefined;
