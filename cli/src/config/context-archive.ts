@@ -1,9 +1,11 @@
 // A context as a file, in the format of `docker context export`: meta.json and tls/docker/*.pem, in a tar or zip archive.
+import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { inflateRawSync } from "node:zlib";
 import { invalid } from "@creel/shared/errors";
 import { jsonOf, pemOf } from "@creel/shared/text";
-import { extract, pack } from "tar-stream";
+import { readTar, writeTar } from "../archive/tar.ts";
+import { paddingOf } from "../archive/tar-header.ts";
 import { type Certificates, type StoredContext, TLS_FILES } from "./contexts.ts";
 
 /** Docker's limit for a context's file. */
@@ -11,15 +13,23 @@ export const MAX_ARCHIVE = 10 << 20;
 
 /** Makes the tar archive of a context. */
 export function packContext(context: StoredContext, tls: Certificates): Promise<Buffer> {
-  const archive = pack();
-  archive.entry({ name: "meta.json", mode: 0o644 }, JSON.stringify(context));
-  const files = Object.entries(TLS_FILES).filter(([kind]) => tls[kind as keyof Certificates] !== undefined);
-  if (files.length > 0)
-    for (const name of ["tls", "tls/docker"]) archive.entry({ name, type: "directory", mode: 0o700 });
-  for (const [kind, file] of files)
-    archive.entry({ name: `tls/docker/${file}`, mode: 0o600 }, tls[kind as keyof Certificates]!);
-  archive.finalize();
-  return buffer(archive as AsyncIterable<Buffer>);
+  const files = Object.entries(TLS_FILES).flatMap(([kind, file]) => {
+    const pem = tls[kind as keyof Certificates];
+    return pem === undefined ? [] : { name: `tls/docker/${file}`, pem };
+  });
+  return buffer(
+    writeTar(async (sink) => {
+      const add = (
+        name: string,
+        type: "file" | "directory",
+        mode: number,
+        content: Buffer = Buffer.alloc(0),
+      ): Promise<void> => sink({ name, type, mode, uid: 0, gid: 0, mtime: new Date() }, content);
+      await add("meta.json", "file", 0o644, Buffer.from(JSON.stringify(context)));
+      if (files.length > 0) for (const name of ["tls", "tls/docker"]) await add(name, "directory", 0o700);
+      for (const { name, pem } of files) await add(name, "file", 0o600, pem);
+    }),
+  );
 }
 
 /** Reads a context's archive. `source` names it in errors. */
@@ -48,11 +58,10 @@ export async function unpackContext(
 
 async function tarFiles(data: Buffer): Promise<Map<string, Buffer>> {
   const files = new Map<string, Buffer>();
-  const entries = extract();
   // docker does not pad the last block.
-  entries.end(Buffer.concat([data, Buffer.alloc((512 - (data.length % 512)) % 512)]));
-  for await (const entry of entries)
-    files.set(entry.header.name.replace(/^\.\//, ""), await buffer(entry as AsyncIterable<Buffer>));
+  const padded = Buffer.concat([data, Buffer.alloc(paddingOf(data.length))]);
+  for await (const [{ name }, content] of readTar(Readable.from([padded])))
+    files.set(name.replace(/^\.\//, ""), await buffer(content));
   if ([...files.values()].some((text) => text.at(-1) === 0)) throw invalid("the last file is truncated");
   return files;
 }

@@ -1,10 +1,9 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
 import { invalid } from "@creel/shared/errors";
-import { extract } from "tar-stream";
+import { readTar } from "../archive/tar.ts";
 import { binarySize } from "../output/format.ts";
 import { compareNatural } from "../output/natural-order.ts";
 import type { MachineFacts } from "./facts.ts";
@@ -51,7 +50,7 @@ async function describeDeb(data: Buffer): Promise<PackageMetadata | undefined> {
     const name = data.toString("latin1", at, at + 16);
     const size = Number(/^\d+/.exec(data.toString("latin1", at + 48, at + 58))?.[0]);
     const content = data.subarray(at + 60, at + 60 + size);
-    if (name.startsWith("control.tar")) control = (await readTar(content, "./control")).text;
+    if (name.startsWith("control.tar")) control = (await readFileInTar(content, "./control")).text;
     if (name.startsWith("data.tar")) complete = content.length === size;
     at += 60 + size + (size % 2);
   }
@@ -67,7 +66,7 @@ async function describeDeb(data: Buffer): Promise<PackageMetadata | undefined> {
 }
 
 async function describeArchive(data: Buffer): Promise<PackageMetadata | undefined> {
-  const { text, bytes } = await readTar(data, "package/package.json");
+  const { text, bytes } = await readFileInTar(data, "package/package.json");
   const { name, version, cpu } = JSON.parse(text) as { name: string; version: string; cpu: string[] };
   if (name !== "creel") return undefined;
   const architecture = cpu[0] === "x64" ? "amd64" : cpu[0]!;
@@ -75,19 +74,13 @@ async function describeArchive(data: Buffer): Promise<PackageMetadata | undefine
 }
 
 /** Reads one file of a tar archive, and the total size of all files. */
-async function readTar(data: Buffer, name: string): Promise<{ text: string; bytes: number }> {
-  const entries = extract();
-  const unzip = data[0] === 0x1f ? [createGunzip({ chunkSize: 1 << 20 })] : [];
-  const ended = pipeline([Readable.from([data]), ...unzip, entries]);
-  // its error is thrown where it is awaited
-  ended.catch(() => {});
+async function readFileInTar(data: Buffer, name: string): Promise<{ text: string; bytes: number }> {
+  const archive = data[0] === 0x1f ? createGunzip({ chunkSize: 1 << 20 }).end(data) : Readable.from([data]);
   const found = { text: "", bytes: 0 };
-  for await (const entry of entries) {
-    found.bytes += entry.header.size ?? 0;
-    if (entry.header.name === name) found.text = await text(entry as AsyncIterable<Buffer>);
-    else entry.resume();
+  for await (const [header, content] of readTar(archive)) {
+    found.bytes += header.size ?? 0;
+    if (header.name === name) found.text = await text(content);
   }
-  await ended;
   return found;
 }
 

@@ -1,7 +1,7 @@
 import { lstatSync, type Stats } from "node:fs";
 import { join } from "node:path";
 import type { IgnorePatterns, IgnoreResult } from "@creel/shared/text";
-import { fsPath, namesIn } from "../container/cp/file-names.ts";
+import { fsPath, namesIn } from "../../archive/file-names.ts";
 import type { ArchiveWriter } from "../container/cp/pack.ts";
 
 /** A directory as the context of a build. */

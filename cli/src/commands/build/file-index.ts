@@ -3,10 +3,10 @@ import type { Hash } from "node:crypto";
 import { closeSync, constants, openSync, readSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { crc32 } from "node:zlib";
-import { fsPath, nameBytes } from "../container/cp/file-names.ts";
+import { fsPath, nameBytes } from "../../archive/file-names.ts";
+import type { EntrySink } from "../../archive/tar.ts";
+import type { Header } from "../../archive/tar-header.ts";
 import { ArchiveWriter, hashedHeader, MAX_SMALL_FILE, modeOf } from "../container/cp/pack.ts";
-import type { EntrySink } from "../container/cp/tar.ts";
-import type { Header } from "../container/cp/tar-header.ts";
 import { type ContextFile, type DirectoryContext, writeContext } from "./directory.ts";
 
 const FILES_PER_YIELD = 200;

@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { createReadStream, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
-import { nameBytes } from "../container/cp/file-names.ts";
+import { nameBytes } from "../../archive/file-names.ts";
 import type { ContextFile, DirectoryContext } from "./directory.ts";
 import type { IndexedFile } from "./file-index.ts";
 import { FileList, type ListedFile } from "./file-list.ts";

@@ -5,6 +5,7 @@ import { createGzip } from "node:zlib";
 import { demultiplex } from "@creel/shared/client/frames";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
+import { writeTar } from "../../archive/tar.ts";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
@@ -12,7 +13,6 @@ import { defineInspect } from "../../output/inspect.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { ArchiveWriter } from "../container/cp/pack.ts";
-import { writeTar } from "../container/cp/tar.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
 export function create(command: Command, bind: Bind): void {

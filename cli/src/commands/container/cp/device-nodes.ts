@@ -2,8 +2,8 @@ import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { renameSync, type Stats } from "node:fs";
 import { join } from "node:path";
-import { nameBytes } from "./file-names.ts";
-import type { Header } from "./tar-header.ts";
+import { nameBytes } from "../../../archive/file-names.ts";
+import type { Header } from "../../../archive/tar-header.ts";
 
 type DeviceNode = Pick<Header, "type" | "devmajor" | "devminor">;
 

@@ -2,10 +2,10 @@ import type { Hash } from "node:crypto";
 import { createReadStream, lstatSync, readFileSync, readlinkSync, type Stats, statSync } from "node:fs";
 import { basename, join, resolve, sep } from "node:path";
 import { invalid } from "@creel/shared/errors";
+import { decodeName, nameBytes, namesIn } from "../../../archive/file-names.ts";
+import { type EntrySink, writeTar } from "../../../archive/tar.ts";
+import type { Header } from "../../../archive/tar-header.ts";
 import { deviceNode } from "./device-nodes.ts";
-import { decodeName, nameBytes, namesIn } from "./file-names.ts";
-import { type EntrySink, writeTar } from "./tar.ts";
-import type { Header } from "./tar-header.ts";
 
 /** Larger files are streamed. */
 export const MAX_SMALL_FILE = 1 << 20;

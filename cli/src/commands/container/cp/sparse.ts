@@ -1,6 +1,6 @@
 import { open } from "node:fs/promises";
-import { ByteReader } from "./tar.ts";
-import { damagedArchiveError, type Header, paddingOf } from "./tar-header.ts";
+import { ByteReader } from "../../../archive/tar.ts";
+import { damagedArchiveError, type Header, paddingOf } from "../../../archive/tar-header.ts";
 
 const MAX_EXTENTS = 1 << 20;
 

@@ -15,11 +15,11 @@ import { dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { invalid } from "@creel/shared/errors";
+import { nameBytes } from "../../../archive/file-names.ts";
+import { readTar } from "../../../archive/tar.ts";
+import type { Header } from "../../../archive/tar-header.ts";
 import { createDeviceNode } from "./device-nodes.ts";
-import { nameBytes } from "./file-names.ts";
 import { type SparseFile, sparseFile, writeSparse } from "./sparse.ts";
-import { readTar } from "./tar.ts";
-import type { Header } from "./tar-header.ts";
 
 interface UnpackOptions {
   /** Preserve owners; otherwise all files belong to the user. */

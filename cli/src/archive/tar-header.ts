@@ -50,6 +50,9 @@ const FIELDS = {
 } as const;
 type Field = keyof typeof FIELDS;
 
+/** Other headers that describe the next entry: GNU tar's long name and long link target, and the global header. */
+const OTHER_EXTENSIONS = ["L", "K", "g"];
+
 const USTAR = "ustar";
 const SPACE = 0x20;
 
@@ -113,8 +116,15 @@ function encodeRecord(key: string, value: Buffer): Buffer {
   return Buffer.concat([Buffer.from(`${length} ${key}=`), value, Buffer.from("\n")]);
 }
 
-/** Reads the content of an extended header. */
-export function decodeRecords(content: Buffer): Record<string, string> {
+/** Reads the content of an extended header of any format, as PAX records. A global header is ignored. */
+export function decodeExtension(block: Buffer, content: Buffer): Record<string, string> {
+  const flag = block.toString("latin1", FIELDS.type[0], FIELDS.type[0] + 1);
+  if (flag === TYPE_FLAGS.pax) return decodeRecords(content);
+  if (flag === "g") return {};
+  return { [flag === "L" ? "path" : "linkpath"]: decodeName(content).replace(/\0$/, "") };
+}
+
+function decodeRecords(content: Buffer): Record<string, string> {
   const records: [string, string][] = [];
   for (let rest = content; rest.length > 0; ) {
     const [space, equals] = [rest.indexOf(" "), rest.indexOf("=")];
@@ -153,7 +163,7 @@ export function decodeHeader(block: Buffer, pax: Record<string, string>): Header
   if (number("checksum") !== checksumOf(block)) throw damagedArchiveError("wrong checksum in a header");
   const prefix = text("magic") === USTAR ? text("prefix") : "";
   const name = pax.path ?? (prefix ? `${prefix}/${text("path")}` : text("path"));
-  const flag = text("type") || TYPE_FLAGS.file;
+  const flag = OTHER_EXTENSIONS.includes(text("type")) ? TYPE_FLAGS.pax : text("type") || TYPE_FLAGS.file;
   const type = (Object.keys(TYPE_FLAGS) as Header["type"][]).find((each) => TYPE_FLAGS[each] === flag);
   if (type === undefined) throw damagedArchiveError(`${name} has the unknown type ${flag}`);
   return {

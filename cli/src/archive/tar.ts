@@ -1,12 +1,12 @@
-// Writes and reads tar archives as streams, for `creel cp`, build contexts and plugins.
+// Writes and reads tar archives as streams, for `creel cp`, build contexts, plugins, context files and packages.
 import { once } from "node:events";
 import { PassThrough, type Readable } from "node:stream";
 import { invalid } from "@creel/shared/errors";
 import {
   BLOCK,
   damagedArchiveError,
+  decodeExtension,
   decodeHeader,
-  decodeRecords,
   encodeHeader,
   type Header,
   paddingOf,
@@ -104,11 +104,12 @@ export async function* readTar(archive: Readable): AsyncGenerator<[Header, Async
       if (block.every((byte) => byte === 0)) continue;
       const header = decodeHeader(block, pax);
       const end = reader.position + header.size + paddingOf(header.size);
-      pax = {};
-      if (header.type !== "pax") yield [header, reader.stream(header.size)];
-      else if (header.size > MAX_EXTENDED_HEADER)
+      if (header.type !== "pax") {
+        pax = {};
+        yield [header, reader.stream(header.size)];
+      } else if (header.size > MAX_EXTENDED_HEADER)
         throw damagedArchiveError("an extended header is too large");
-      else pax = decodeRecords(await reader.read(header.size));
+      else pax = { ...pax, ...decodeExtension(block, await reader.read(header.size)) };
       await reader.skip(end - reader.position);
     }
   } finally {
