@@ -2,7 +2,10 @@ import { Overlap, Probation, SiteWatch } from "../gen/creel/cluster/v1/probation
 import { migrateRecord } from "../migrations/raft.ts";
 import { defineKind, type Kind, type Objects } from "./kind.ts";
 
-/** One service's progress in a deployment. The protobuf message keeps its released name. */
+/**
+ * One service's progress in a deployment, through all phases. The probation is one of them, and is shared by the deployment's
+ * services. Only the protobuf message and the stored kind call the whole record a probation, because released names cannot change.
+ */
 export type Rollout = Probation;
 
 /** The rollouts by the ids of their services. */

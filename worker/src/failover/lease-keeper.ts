@@ -31,6 +31,17 @@ export interface LeaseKeeperPorts extends LeasePorts {
   delegate(container: LeasedContainer): void;
 }
 
+/** The leader's latest renewal of a lease. */
+interface Grant {
+  /** The version of the stored lease that was renewed. */
+  version: number;
+  /** When the lease expires, in milliseconds since the boot. */
+  killAt: number;
+}
+
+/** The deadline of a revoked lease, which has always passed. */
+const REVOKED = 0;
+
 interface Options {
   ports: LeaseKeeperPorts;
   engine: Pick<Engine, "containersWithLabel" | "inspectContainer">;
@@ -42,17 +53,27 @@ interface Options {
 /**
  * Renews this node's failover leases, and sets their deadlines on the containers that write the leased data. A container is
  * killed when its lease expires, so the leader can then fail the data over without risking two writers.
+ *
+ * Each round asks the leader for grants (`#renew`), and then passes the deadlines to the containers (`#apply`). The next request
+ * reports whether that worked, which tells the leader that the lease is enforced. If creeld stops doing rounds, the lease renewer
+ * continues in a process of its own. The README of the manager's failover feature has the whole protocol.
  */
 export class LeaseKeeper {
   readonly #options: Options;
   readonly #semaphore = new Semaphore(1);
   /** Unknown before the first assignments. */
   #leases: Lease[] | undefined;
-  #grants = new Map<string, { version: number; killAt: number }>();
+  /** By lease id. */
+  #grants = new Map<string, Grant>();
+  /** The outcome of the last `#apply`, for the next request to the leader. */
   #reports: LeaseReport[] = [];
-  /** By container id: the shim that has got its lease last. Each start has another. */
+  /** By container id, the shim that this keeper last gave a lease. Each start of a container has a new shim directory. */
   #shimDirs = new Map<string, string | undefined>();
-  /** While positive, containers may have a lease that has been removed. */
+  /**
+   * A container keeps its deadline until it is told otherwise, and would be killed under a lease that the leader has removed. So
+   * after each change of the leases, `#apply` also clears the deadlines of containers without a lease, until that has succeeded or
+   * this many attempts have failed.
+   */
   #releaseRounds = 0;
   #isRenewing = false;
   #activeRounds = 0;
@@ -139,7 +160,11 @@ export class LeaseKeeper {
     }
   }
 
-  /** The term is counted from before the request, so that it always expires here before it does on the leader. */
+  /**
+   * Asks the leader for grants, and returns whether it has answered. A term is counted from before the request is sent, while the
+   * leader counts from its grant. However long the request takes, the lease therefore expires here first. Rounds overlap and their
+   * replies may arrive in any order, so a grant never replaces one with a later deadline.
+   */
   async #renew(extend: boolean): Promise<boolean> {
     const { ports, logger, signal } = this.#options;
     try {
@@ -158,11 +183,13 @@ export class LeaseKeeper {
     }
   }
 
+  /** Sets or clears the deadline of each task's container that has a writable mount, and records the outcome in `#reports`. */
   #apply(): Promise<void> {
     const { engine, ports } = this.#options;
     return this.#semaphore.run(async () => {
-      const [leases = [], rounds] = [this.#leases, this.#releaseRounds];
-      this.#releaseRounds = Math.max(rounds - 1, 0);
+      const leases = this.#leases ?? [];
+      const isReleasing = this.#releaseRounds > 0;
+      if (isReleasing) this.#releaseRounds--;
       const reports = leases.flatMap(({ id }): LeaseReport | [] => {
         const grant = this.#grants.get(id);
         return grant ? { id, version: grant.version, error: "" } : [];
@@ -176,47 +203,72 @@ export class LeaseKeeper {
       await Promise.all(
         writers.map(async (container) => {
           const own = this.#leasesOf(container);
-          if (own.length === 0 && rounds === 0) return;
+          if (own.length === 0 && !isReleasing) return;
           await this.#setContainerLease(container, own, now).catch((error: unknown) => {
             if (isCreelError(error, "no_such_container")) return;
-            isReleased &&= own.length > 0;
+            if (own.length === 0) isReleased = false;
             for (const report of reports)
               if (own.some(({ id }) => id === report.id)) report.error = messageOf(error);
           });
         }),
       );
       this.#reports = reports;
+      // If the leases have changed meanwhile, their release is still to come.
       if (isReleased && leases === this.#leases) this.#releaseRounds = 0;
     });
   }
 
+  /**
+   * Gives the container the earliest deadline of its leases, or none if it has no lease.
+   *
+   * The lease renewer is told first. The engine's request makes the renewer of an earlier creeld give up, so this creeld's renewer
+   * must already know the container. It is told of an extended term only once the container has it: otherwise it would wait for the
+   * end of that term, while the container is killed at the end of the normal one.
+   */
   async #setContainerLease(container: Container, leases: Lease[], sentAt: number): Promise<void> {
-    const [{ id, state }, { ports }] = [container, this.#options];
-    const times = leases.flatMap((lease) => this.#killTimeOf(lease) ?? []);
-    // the container keeps the deadline that an earlier creeld set
-    if (times.length < leases.length && !times.includes(0)) throw invalid("a lease has not been granted yet");
-    const term = leases.length > 0 ? termUntil(minOf(times)) : undefined;
+    const { ports } = this.#options;
+    const { id, state } = container;
+    const term = this.#termOf(leases);
     if (term && this.#isOutdated(container, term, sentAt)) throw invalid("a lease has not been renewed");
     const delegate = (delegated: LeaseTerm | undefined): void => {
       if (state.shimDir) ports.delegate({ ...leasedContainerOf(container, leases), sentAt, term: delegated });
     };
-    // Delegate first, because the request makes the renewer of an earlier creeld give up. It must not count on an extended
-    // term that the container may never get.
-    const isExtended = term && term.killAt > sentAt + leaseTermMs(false);
-    delegate(isExtended ? termUntil(sentAt + leaseTermMs(false)) : term);
+    const normalTerm = termUntil(sentAt + leaseTermMs(false));
+    const isExtended = term && term.killAt > normalTerm.killAt;
+    delegate(isExtended ? normalTerm : term);
     await ports.set({ id, sentAt, term });
     this.#shimDirs.set(id, state.shimDir);
     if (isExtended) delegate(term);
   }
 
-  /** An old grant would take back what the lease renewer has added since. Only a container restarted by hand needs it. */
+  /**
+   * The term that ends with the first of these leases. Throws if one has no grant yet, as after a restart of creeld, so that the
+   * container keeps the deadline that it has. A revoked lease ends the term whatever the others are.
+   */
+  #termOf(leases: Lease[]): LeaseTerm | undefined {
+    if (leases.length === 0) return undefined;
+    const times = leases.flatMap((lease) => this.#killTimeOf(lease) ?? []);
+    if (times.length < leases.length && !times.includes(REVOKED))
+      throw invalid("a lease has not been granted yet");
+    return termUntil(minOf(times));
+  }
+
+  /**
+   * Whether the term must not be set, because it could shorten the container's lease. While creeld gets no grants, the lease renewer
+   * may get them, and move a running container's deadline past the last one that this keeper knows. The engine obeys the latest
+   * request, not the latest deadline, so repeating a grant that is about to expire would kill a container whose lease is valid.
+   *
+   * A revocation is always set. So is any term of a container that the renewer cannot have served: one that does not run, or that
+   * was restarted by hand and has a shim which the renewer does not know.
+   */
   #isOutdated({ id, state: { shimDir } }: Container, { killAt }: LeaseTerm, now: number): boolean {
+    const isRunning = shimDir !== undefined;
     const isRestarted = this.#shimDirs.has(id) && this.#shimDirs.get(id) !== shimDir;
-    return shimDir !== undefined && !isRestarted && killAt > 0 && killAt < now + RESERVE_MS;
+    return isRunning && !isRestarted && killAt > REVOKED && killAt < now + RESERVE_MS;
   }
 
   #killTimeOf({ id, state }: Lease): number | undefined {
-    return state === "revoked" ? 0 : this.#grants.get(id)?.killAt;
+    return state === "revoked" ? REVOKED : this.#grants.get(id)?.killAt;
   }
 
   #leasesOf({ spec }: Container): Lease[] {

@@ -77,7 +77,11 @@ export class LeaseRenewer {
     onIdle();
   }
 
-  /** Never ahead of the shim's clock, so a term ends there before it does on the leader. */
+  /**
+   * Estimates the clock by which the shim enforces the lease, without asking the engine, which may hang. creeld read `sentAt` before
+   * this process received it, so the estimate is never ahead of that clock. A term that is counted from it therefore ends in the
+   * shim before it does on the leader.
+   */
   #leaseTime({ container, receivedAt }: Entry): number {
     return container.sentAt + Math.floor(elapsed(this.#options.clock) - receivedAt);
   }

@@ -5,6 +5,7 @@ import type { CachedAddress, PublishedHost } from "@creel/shared/gen/cluster/v1/
 import { type WithMeta, write } from "@creel/shared/kind";
 import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import type { ControllerContext } from "../../orchestration/controllers/controller.ts";
+import type { StoreView } from "../../state/store/mod.ts";
 import { type AddressType, addressSet, ofType, ownAddresses, typeOf } from "./addresses.ts";
 import { desiredAddresses } from "./desired.ts";
 import { isLeaderIsolated, nodeHealth } from "./health.ts";
@@ -12,47 +13,90 @@ import type { DnsProvider, DnsRecord } from "./providers/provider.ts";
 
 const TYPES: AddressType[] = ["A", "AAAA"];
 
-/** Reads the records, and changes what differs. Throws `out_of_sequence` if a request changes the host meanwhile. */
+/** How a host's records at the provider differ from what they should be. */
+interface Comparison {
+  /** The cluster's own addresses in the records. */
+  current: string[];
+  /** The addresses that someone else has put there. They are never removed. */
+  foreign: string[];
+  /** The cluster's addresses that the records should have. */
+  desired: string[];
+  /** The cluster's records whose TTL is not the host's. */
+  withOtherTtl: DnsRecord[];
+  outdatedTypes: AddressType[];
+}
+
+/**
+ * Reads the records, and changes what differs. Throws `out_of_sequence` if a request changes the host meanwhile.
+ *
+ * Every address is stored as claimed before it is written to the provider. The commit proves that this manager is still the
+ * leader. If it fails between the provider's write and the final save, the next leader still recognizes the records as the
+ * cluster's own, and does not keep them as foreign.
+ */
 export async function syncHost(
   context: ControllerContext,
   host: PublishedHost,
   provider: DnsProvider,
 ): Promise<void> {
-  const { clock } = context;
-  const { ttl } = host;
   const snapshot = await provider.read(host.id);
   const view = context.view();
   if (isLeaderIsolated(view)) return;
+  const comparison = compare(view, host, snapshot.records, context.clock.now());
+  const { current, foreign, desired, outdatedTypes } = comparison;
+  // Without any desired address, the records stay as they are.
+  if (outdatedTypes.length > 0 && desired.length > 0) {
+    const claimed = addressSet([...host.claimed, ...current, ...desired]);
+    await save(context, { ...latest(context, host), claimed });
+    context.signal.throwIfAborted();
+    await snapshot.write({ types: outdatedTypes, addresses: [...desired, ...foreign], ttl: host.ttl });
+    if (!isDeepStrictEqual(current, desired))
+      context.logger.info({ host: host.id, before: current, addresses: desired }, "changed DNS records");
+  }
+  const before = latest(context, host);
+  const after = { ...before, ...syncedState(host, before, comparison, Math.round(context.clock.now())) };
+  if (!isDeepStrictEqual(before, after)) await save(context, after);
+}
+
+/** `found` is undefined if the provider cannot read records. They are then taken to be the stored ones, and always written. */
+function compare(
+  view: StoreView,
+  host: PublishedHost,
+  found: DnsRecord[] | undefined,
+  now: Millis,
+): Comparison {
+  const { ttl } = host;
   const own = ownAddresses(view, host);
-  const records = snapshot.records ?? host.addresses.map((address) => ({ address, ttl }));
+  const records = found ?? host.addresses.map((address) => ({ address, ttl }));
   const present = addressSet(records.map(({ address }) => address));
   const current = present.filter((address) => own.has(address));
   const foreign = present.filter((address) => !own.has(address));
-  const addresses = desiredAddresses(nodeHealth(view, clock.now()), { ...host, addresses: current });
-  const otherTtl = records.filter((record) => own.has(record.address) && (record.ttl ?? ttl) !== ttl);
-  const types = TYPES.filter(
-    (type) =>
-      !snapshot.records ||
-      !isDeepStrictEqual(ofType(current, type), ofType(addresses, type)) ||
-      otherTtl.some(({ address }) => typeOf(address) === type),
-  );
-  if (types.length > 0 && addresses.length > 0) {
-    // Claim the addresses before writing. The commit proves that this manager is still the leader, and lets the next leader
-    // recognize the records as the cluster's own.
-    const claimed = addressSet([...host.claimed, ...current, ...addresses]);
-    await save(context, { ...latest(context, host), claimed });
-    context.signal.throwIfAborted();
-    await snapshot.write({ types, addresses: [...addresses, ...foreign], ttl });
-    if (!isDeepStrictEqual(current, addresses))
-      context.logger.info({ host: host.id, before: current, addresses }, "changed DNS records");
-  }
-  const now = Math.round(clock.now());
-  const before = latest(context, host);
-  const removed = [...before.addresses, ...before.claimed].filter((address) => !addresses.includes(address));
-  const cached = stillCached(host, [...otherTtl, ...removed.map((address) => ({ address, ttl }))], now);
-  const since = foreign.length > 0 ? before.since || now : 0;
-  const after = { ...before, synced: true, addresses, claimed: [], foreign, cached, error: "", since };
-  if (!isDeepStrictEqual(before, after)) await save(context, after);
+  const desired = desiredAddresses(nodeHealth(view, now), { ...host, addresses: current });
+  const withOtherTtl = records.filter((record) => own.has(record.address) && (record.ttl ?? ttl) !== ttl);
+  const isOutdated = (type: AddressType): boolean =>
+    !isDeepStrictEqual(ofType(current, type), ofType(desired, type)) ||
+    withOtherTtl.some(({ address }) => typeOf(address) === type);
+  return { current, foreign, desired, withOtherTtl, outdatedTypes: found ? TYPES.filter(isOutdated) : TYPES };
+}
+
+/** What to store after a sync. `stored` is the latest version of `host`, with the claims of this sync. */
+function syncedState(
+  host: PublishedHost,
+  stored: PublishedHost,
+  { desired, foreign, withOtherTtl }: Comparison,
+  now: Millis,
+): Omit<Partial<PublishedHost>, "meta"> {
+  const removed = [...stored.addresses, ...stored.claimed]
+    .filter((address) => !desired.includes(address))
+    .map((address) => ({ address, ttl: host.ttl }));
+  return {
+    synced: true,
+    addresses: desired,
+    claimed: [],
+    foreign,
+    cached: stillCached(host, [...withOtherTtl, ...removed], now),
+    error: "",
+    since: foreign.length > 0 ? stored.since || now : 0,
+  };
 }
 
 /** Stores why a host's records could not be updated. */
@@ -74,6 +118,7 @@ function stillCached({ cached }: PublishedHost, replaced: DnsRecord[], now: Mill
   return [...new Map(all.map((each) => [each.address, each])).values()];
 }
 
+/** The stored host. Throws `out_of_sequence` if a request has changed or removed it since `host` was read. */
 function latest({ view }: ControllerContext, { id, generation }: PublishedHost): WithMeta<PublishedHost> {
   const stored = view().of(PUBLISHED_HOSTS).get(id);
   if (stored?.generation !== generation) throw new CreelError("out_of_sequence");

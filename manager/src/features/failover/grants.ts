@@ -53,7 +53,11 @@ export class LeaseGranter {
     context.signal.addEventListener("abort", () => server.remove(LeasesService));
   }
 
-  /** Whether no container can still run under the lease. Final only if the lease is revoked: otherwise it can be renewed. */
+  /**
+   * Whether no container can still run under the lease. A node counts its term from before its request, so the term has ended there
+   * once it has ended here, counted from the last grant. A new leader does not know its predecessor's grants, and counts from its own
+   * start. The answer is final only for a revoked lease, since any other can be granted again.
+   */
   hasExpired(lease: Lease): boolean {
     return elapsed(this.#context.clock) >= this.lastAt(lease) + leaseTermMs(lease.extended) + MARGIN_MS;
   }
@@ -73,11 +77,15 @@ export class LeaseGranter {
     const open = (): Lease[] =>
       leasesOn(view(), nodeId).filter((lease) => isRenewable(view(), lease, task, clock.now()));
     const activeUntil = Math.floor(clock.now()) + (extend ? leaseTermMs(true) : ACTIVE_MS);
-    // Rewrite leases that are already extended too: the new version invalidates reports in flight.
+    // An extended term is stored before it is granted, so that a later leader waits for all of it. A report on the lease's current
+    // version ends the extension. Leases that are already extended are therefore written too: their new version keeps a report that
+    // was sent before this request from ending the term that it grants.
     if (extend) {
       for (const { id } of open()) this.#lastCreeldAt.set(id, elapsed(clock));
       await propose([write(open().map((lease) => updateLease(lease, { extended: true, activeUntil })))]);
     }
+    // A deposed leader must not grant, because its successor counts the term from its own start. So a majority confirms the
+    // leadership after the request has arrived.
     await this.#manager.replica.linearizableView();
     this.#manager.replica.requireLeader();
     signal.throwIfAborted();
@@ -122,7 +130,11 @@ function isRenewable(view: StoreView, lease: Lease, task: LeasedTask | undefined
   return !isDown(node) || Math.abs(now - (node?.status?.since ?? 0)) <= DOWN_GRACE_MS;
 }
 
-/** A lease is also removed after a manual restore. That one has to expire, so that the old writer stops. */
+/**
+ * The task's leases that have been removed, which lets the renewer clear its container's deadline. A lease is also removed after its
+ * data was restored elsewhere by hand, and then the old writer must stop. So a task that is unknown or disconnected is told of no
+ * removal, and its lease expires.
+ */
 function removedLeases(view: StoreView, { id, leaseIds }: LeasedTask): string[] {
   const task = view.record(id);
   if (!task || lostTaskVerdict(view, task) === "disconnected") return [];

@@ -23,7 +23,10 @@ export function lastFailoverRestore(view: StoreView, { operationId }: Lease): Op
   return view.of(OPERATIONS).get(operationId);
 }
 
-/** Reconciles leases and their failover records. Commit in one Raft entry, so that no node sees a gap between a lease and its successor. */
+/**
+ * Reconciles leases and their failover records. The writes must be committed in one Raft entry: a node that saw a lease removed
+ * before its successor exists would clear the deadlines of its containers in between.
+ */
 export function leaseWrites(view: StoreView, groups: FailoverGroup[], newId: () => string): ObjectWrite[] {
   const writes: ObjectWrite[] = [];
   const remainingLeases: Lease[] = [];

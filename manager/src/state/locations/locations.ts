@@ -29,6 +29,10 @@ const cache = new WeakMap<StoreView, Locations>();
 /**
  * The locations of volume data: the stored records, updated from the view's tasks and node reports. The `volumes` loop stores
  * the result; the scheduler uses it without waiting for that.
+ *
+ * A record outlives the data that it describes. While a service needs a copy that a container has used, the record stays even if
+ * the node is removed, loses the volume or reports another of the same name. That is how a task knows to wait for a restore instead
+ * of starting on an empty volume. The record follows such a report only once no service needs the copy.
  */
 export class Locations {
   readonly #view: StoreView;

@@ -47,7 +47,10 @@ export function keptUntil(view: StoreView, { id, plan, phaseSince, keptFor }: Ro
   return isSteady ? phaseSince + policyOf(service.spec).keepOldMs : 0;
 }
 
-/** Must precede the removal or replacement of a rollout, or its retained task would get traffic again. */
+/**
+ * Only the rollout's record keeps a retained task out of rotation. So the task must be stopped with this function before the record
+ * is removed or replaced, or it would get traffic again.
+ */
 export function stopKeptTask(view: StoreView, rollout: Rollout | undefined): Action[] {
   const task = rollout?.phase === "keeping" ? view.record(rollout.plan.keptTask) : undefined;
   return task && isWanted(task) ? stopOldVersion(task) : [];

@@ -120,7 +120,8 @@ export function planForPhase(phase: Phase, capacity: Capacity): PhasePlan {
 
 function trafficIn(phase: Phase, capacity: Capacity): UpdatePlan["traffic"] {
   if (phase === "aborting") return "old";
-  // Traffic switches to the new version only once.
+  // Once the new version has all traffic, it keeps it unless the rollout aborts. A new task that is lost sends the rollout back to
+  // `starting`, but must not move the visitors back and forth between the versions.
   if (capacity.traffic === "new" || capacity.isOldBroken) return "new";
   if (!capacity.canOverlap || phase === "finishing") return "both";
   if (phase === "probation") return capacity.isNewComplete ? "new" : "both";

@@ -1,4 +1,6 @@
-// The services of a deployment share one probation, which begins when all are ready.
+// The services of a deployment share one probation, so that each new version is observed together with the others. It begins when
+// every service that changes is ready, and begins anew if one stops being ready. Elapsed time alone does not pass it: the new tasks
+// on nodes that can probe them, and the sites that have a baseline, must also have been checked after its end.
 
 import { type Millis, maxOf } from "@creel/shared";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
