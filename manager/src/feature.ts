@@ -1,7 +1,8 @@
 import type { Millis, Plan, Why } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Action, StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { CoreContext } from "./cluster/context.ts";
 import type { Handlers, RequestChecks } from "./control/proposal.ts";
 import type { WriteCheck } from "./control/writes.ts";
@@ -22,6 +23,8 @@ export interface ManagerFeature<Dependencies = unknown> extends RequestChecks, P
   writes?: WriteCheck[];
   /** The times in the feature's records that the leader rewinds after its clock has jumped back. */
   storedTimes?: StoredTimes[];
+  /** Called with every record of a cluster that is restored from a backup. Returns the record to keep, or undefined to drop it. */
+  restoreRecord?(object: StoredObject, recovery: Recovery): StoredObject | undefined;
   /** Loops that run before the core's, so that their changes to a service take precedence within a round. */
   firstLoops?(options: LoopOptions): NamedLoop[];
   loops?(options: LoopOptions): NamedLoop[];

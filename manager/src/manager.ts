@@ -68,7 +68,7 @@ export interface ManagerStatus {
  */
 export async function startManager(options: ManagerOptions): Promise<Manager> {
   const existing = await readMember(options);
-  const member = existing ?? (await newMember(options));
+  const member = existing ?? (await newMember(options, FEATURES));
   const store = new Store();
   const { raft, transport } = await openRaftServer(options, member, store);
   const manager = new Manager(options, raft, transport, store);

@@ -5,6 +5,7 @@ import type { JoinReply } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { callLeader } from "@creel/shared/tls";
 import type { Peer, RaftStatus } from "node-raft-server";
 import { newRaftId, openMembership } from "../cluster/membership/service.ts";
+import type { Features } from "../feature.ts";
 import { dependenciesOf } from "./dependencies.ts";
 import type { ManagerOptions } from "./options.ts";
 import { stateOfOnlyManager } from "./restored-cluster.ts";
@@ -84,12 +85,12 @@ async function replaceMember(options: ManagerOptions, file: MemberFile): Promise
 }
 
 /** Makes this manager a member of a new Raft group or of an existing one, as `options` say. */
-export async function newMember(options: ManagerOptions): Promise<RaftMember> {
+export async function newMember(options: ManagerOptions, features: Features): Promise<RaftMember> {
   if (options.create) return await createFirstMember(options);
   if (options.restore) {
     const member = await createFirstMember(options);
     const manager = { raftId: member.id, addr: options.addr };
-    return { ...member, state: stateOfOnlyManager(options.restore, manager) };
+    return { ...member, state: stateOfOnlyManager(options.restore, manager, features) };
   }
   if (options.join?.length) return await recordJoin(options, await requestJoin(options, options.join, 0));
   throw invalid(`${options.dataDir} holds no manager, and there is no cluster to create or join`);

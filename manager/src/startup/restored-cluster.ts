@@ -3,14 +3,12 @@ import { clusterLevel, formatOfLevel, ISOLATED_REHEARSALS } from "@creel/shared/
 import { Snapshot, type StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cluster, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
-import { BACKUP_CONFIG_ID, OPERATIONS, RECOVERIES } from "@creel/shared/kinds/backups";
-import { HTTP_SETTINGS } from "@creel/shared/kinds/routes";
+import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
 import type { Identity } from "@creel/shared/tls";
 import { issueCertificate } from "../cluster/ca/certificates.ts";
 import { signerOf } from "../cluster/ca/root-rotation.ts";
 import { issueIdentity } from "../cluster/ca/service.ts";
-import { asFinishedOperation, isActive } from "../state/locations/mod.ts";
+import type { Features } from "../feature.ts";
 import { Store } from "../state/store/mod.ts";
 
 /** A cluster restored from a backup, and the identity of its single initial manager. */
@@ -72,6 +70,7 @@ export async function restoreCluster(
 export function stateOfOnlyManager(
   { state, identity, recovery }: RestoredCluster,
   manager: { raftId: number; addr: string },
+  features: Features,
 ): { index: number; data: Uint8Array } {
   const snapshot = Snapshot.decode(state);
   const now = recovery.ancestors.at(-1)?.until ?? 0;
@@ -85,8 +84,7 @@ export function stateOfOnlyManager(
   const objects = [
     ...snapshot.objects
       .filter(({ kind }) => kind !== RECOVERIES.name)
-      .map(failActiveOperation)
-      .flatMap((object) => (recovery.rehearsal ? forRehearsal(object) : object)),
+      .flatMap((object) => restoreRecord(object, recovery, features)),
     { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value },
   ];
   const first = { ...snapshot, ...(recovery.blocksOutgoing && withoutOlderNodes(snapshot)), nodes, objects };
@@ -108,24 +106,10 @@ function asUnreachable(node: Node, since: number): Node {
   return { ...node, status, dataPathAddr: "" };
 }
 
-/** A rehearsal sends no alert, and orders no certificate. */
-function forRehearsal(object: StoredObject): StoredObject[] {
-  if (object.kind === ALERT_RECEIVERS.name) return [];
-  if (object.kind !== HTTP_SETTINGS.name) return [object];
-  return [
-    { ...object, value: HTTP_SETTINGS.put({ ...HTTP_SETTINGS.decode(object.value), acmeEmail: "" }).value },
-  ];
-}
-
-/** Fails a volume operation that was in progress at the time of the backup, so that it does not run again. */
-function failActiveOperation(object: StoredObject): StoredObject {
-  const operation = object.kind === OPERATIONS.name ? OPERATIONS.decode(object.value) : undefined;
-  if (!operation || !isActive(operation)) return object;
-  const failed = asFinishedOperation(
-    operation,
-    false,
-    "the cluster was restored from a backup of that time",
-    operation.phaseSince,
-  );
-  return { ...object, value: OPERATIONS.put(failed).value };
+/** Passes a record through each feature's `restoreRecord` hook. Empty if one of them drops it. */
+function restoreRecord(object: StoredObject, recovery: Recovery, features: Features): StoredObject[] {
+  let restored: StoredObject | undefined = object;
+  for (const feature of features)
+    if (restored && feature.restoreRecord) restored = feature.restoreRecord(restored, recovery);
+  return restored ? [restored] : [];
 }

@@ -3,6 +3,7 @@ import { clusterLevel } from "@creel/shared/features";
 import { Snapshot } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIG_ID } from "@creel/shared/kinds/backups";
+import { FEATURES } from "../../src/all-features.ts";
 import { AssignmentTracker } from "../../src/dispatcher/assignments.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { type RestoredCluster, stateOfOnlyManager } from "../../src/startup/restored-cluster.ts";
@@ -27,7 +28,7 @@ function restored(fields: Partial<Recovery>) {
     recovery: Recovery.fromPartial({ id: BACKUP_CONFIG_ID, ...fields }),
   } as RestoredCluster;
   const store = new Store();
-  store.restore(stateOfOnlyManager(cluster, { raftId: 1, addr: "10.0.0.1:2377" }).data);
+  store.restore(stateOfOnlyManager(cluster, { raftId: 1, addr: "10.0.0.1:2377" }, FEATURES).data);
   const view = store.view();
   const { setTasks, setNetworks } = new AssignmentTracker("a").next(view, new Endpoints())!;
   return {

@@ -5,6 +5,7 @@ import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_ACCOUNTS, HTTP_SETTINGS, SINGLETON_ID } from "@creel/shared/kinds/routes";
+import { FEATURES } from "../../src/all-features.ts";
 import { newKey } from "../../src/features/sites/acme/account.ts";
 import { AcmeController } from "../../src/features/sites/acme/controller.ts";
 import { directoryOf } from "../../src/features/sites/authorities.ts";
@@ -120,7 +121,9 @@ describe("the certificates of routes", () => {
       const web = busyAuthority(sim);
       const recovery = Recovery.fromPartial({ id: "recovery", rehearsal });
       const restored = { state: encodeSnapshot(sim.view), identity: { nodeId: "n1" }, recovery };
-      sim.store.restore(stateOfOnlyManager(restored as RestoredCluster, { raftId: 1, addr: "" }).data);
+      sim.store.restore(
+        stateOfOnlyManager(restored as RestoredCluster, { raftId: 1, addr: "" }, FEATURES).data,
+      );
       const ordered = woken().then(() => web.orders);
       await new AcmeController(web, noDns).run(context);
       assert.equal(

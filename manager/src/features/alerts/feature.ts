@@ -27,6 +27,9 @@ export const alerts = {
     { kind: ALERTS, events: ["since", "endedAt"] },
     { kind: ALERT_SILENCES, deadlines: ["until"] },
   ],
+  // A rehearsal sends no alert.
+  restoreRecord: (object, { rehearsal }) =>
+    rehearsal && object.kind === ALERT_RECEIVERS.name ? undefined : object,
 } satisfies ManagerFeature<{ callWebhook: CallWebhook }>;
 
 function undeliveredAlerts(view: StoreView): Risk[] {

@@ -1,5 +1,5 @@
 import { CLOSED_PORTS } from "@creel/shared/kinds/closed-ports";
-import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
+import { ACME_CERTIFICATES, HTTP_SETTINGS } from "@creel/shared/kinds/routes";
 import { EJECTED_TASKS, SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import type { ManagerFeature } from "../../feature.ts";
 import { AcmeController } from "./acme/controller.ts";
@@ -53,4 +53,10 @@ export const sites = {
     { kind: EJECTED_TASKS, events: ["since"] },
     { kind: ACME_CERTIFICATES, events: ["since"], deadlines: ["retryAt", "askAt"] },
   ],
+  // A rehearsal orders no certificate.
+  restoreRecord(object, { rehearsal }) {
+    if (!rehearsal || object.kind !== HTTP_SETTINGS.name) return object;
+    const { value } = HTTP_SETTINGS.put({ ...HTTP_SETTINGS.decode(object.value), acmeEmail: "" });
+    return { ...object, value };
+  },
 } satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns; findDnsProviders: FindDnsProviders }>;
