@@ -24,7 +24,7 @@ import { keepOwnFields } from "../map/own-fields.ts";
 import { toPolicyFacts } from "../map/policy.ts";
 import { randomName } from "../map/random-name.ts";
 import { replicaIntent } from "../map/replica-intent.ts";
-import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
+import { replicaTasks, toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
 import { fromServiceBody } from "../map/service-spec.ts";
 import { withSwap } from "../map/service-swap.ts";
 import { withNewerFields } from "../map/written-back.ts";
@@ -89,7 +89,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
         ...toService(service, (id) => view.network(id), flag(query, "insertDefaults")),
         ServiceStatus: status
           ? {
-              ...toServiceStatus(service, view.tasksOfService(service.id), isReady),
+              ...toServiceStatus(service, replicaTasks(view, service), isReady),
               ...(isStablyAsleep(view, service) && { DesiredTasks: 0, Asleep: true }),
               ...(service.stopped && { DesiredTasks: 0, Stopped: true }),
             }

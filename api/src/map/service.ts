@@ -11,7 +11,9 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isOpenOnIpv6 } from "@creel/shared/host-ports";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { addressesOf, isInSubnet } from "@creel/shared/overlay-addresses";
+import type { ClusterView } from "../backend/backend.ts";
 import { fromMillis } from "../http/time.ts";
 import { nonEmpty, nonEmptyMap } from "./empty.ts";
 import { toReservedGeneric } from "./generic-resources.ts";
@@ -78,6 +80,16 @@ export function toService(
       LastExecution: fromMillis(service.jobStatus.lastExecution),
     },
   };
+}
+
+/** A service's tasks without those of its canary, which run in addition to the replicas and do not stand in for them. */
+export function replicaTasks(view: ClusterView, { id, specVersion, updateStatus }: Service): Task[] {
+  const canary = view.of(ROLLOUTS).get(id)?.plan.canary;
+  const hasCanary =
+    canary?.replicas !== undefined &&
+    canary.oldVersion !== specVersion &&
+    !updateStatus?.state.startsWith("rollback");
+  return view.tasksOfService(id).filter((task) => !hasCanary || task.specVersion !== specVersion);
 }
 
 /**

@@ -144,7 +144,11 @@ function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
   const mayDeploy = scope.user.role === "deployer" && scope.hasStack(deployment.stack);
   return {
     ...deployment,
-    canary: deployment.canary && { ...deployment.canary, secret: mayDeploy ? deployment.canary.secret : "" },
+    canary: deployment.canary && {
+      ...deployment.canary,
+      secret: mayDeploy ? deployment.canary.secret : "",
+      shareError: deployment.canary.shareError && shown(deployment.canary.shareError),
+    },
     error: shown(deployment.error),
     warnings: deployment.warnings.map(shown),
     steps: deployment.steps.map((step) => ({ ...step, error: shown(step.error), note: shown(step.note) })),

@@ -24,6 +24,7 @@ export function canaryLines(stack: string, number: number, canary: Canary): stri
   ];
   const details = [
     ...(canary.ServedPercent === undefined ? [] : figures),
+    ...(isOpen(canary) && canary.ShareError ? [canary.ShareError] : []),
     ...(isOpen(canary) ? waitingLines(canary) : []),
     ...linkLines(canary),
   ];

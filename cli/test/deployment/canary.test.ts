@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import type { Canary } from "@creel/shared/api/canaries";
+import { Command } from "commander";
 import { stackCommand } from "../../src/commands/stack/report/canary.ts";
 import { isLive } from "../../src/commands/stack/report/live.ts";
+import { up } from "../../src/commands/stack/up/command.ts";
+import type { UpOptions } from "../../src/commands/stack/up/options.ts";
+import { runUp } from "../../src/commands/stack/up/stages.ts";
+import type { Context } from "../../src/context.ts";
 import { parseShare } from "../../src/options/share.ts";
 import { canaryLines } from "../../src/output/canary.ts";
 import type { StackEnvironment } from "../../src/stack-environment.ts";
@@ -40,6 +45,19 @@ describe("a canary in the command line", () => {
       head({ State: "promoted", PromotedBy: "ana" }),
       "was promoted by ana at 10% of the visitors",
     );
+  });
+
+  it("is refused with the options that contradict it", async () => {
+    for (const option of ["--now", "--until-live", "--from-docker"]) {
+      const command = new Command("up").exitOverride().configureOutput({ writeErr: () => {} });
+      up(command, () => async () => {});
+      await assert.rejects(
+        command.parseAsync(["--canary=10%", option], { from: "user" }),
+        new RegExp(`--canary.* cannot be used with option '${option}`),
+      );
+    }
+    const context = { environment: { preview: "fix" } } as unknown as Context;
+    await assert.rejects(runUp(context, [], { canary: 0 } as UpOptions), /cannot be combined with --preview/);
   });
 
   it("is not live before its promotion", () => {

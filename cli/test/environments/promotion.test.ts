@@ -74,6 +74,12 @@ describe("the source of a promotion", () => {
     check(mixed, completed);
   });
 
+  it("must not have a canary", () => {
+    const running = { State: "running", Canary: { State: "holding" } };
+    assert.throws(() => check(completed, running), /deployment 2 of staging is a canary/);
+    check(completed, { ...completed, Canary: { State: "promoted" } });
+  });
+
   it("gets a rollback with a target as advice after a failure, if that leads to one release", () => {
     assert.throws(() => check(completed, completed, failed, failed), /creel stack rollback -e staging 2$/);
     assert.throws(() => check(failed), /has failed.* creel up -e staging$/);

@@ -58,6 +58,7 @@ export function CanaryCard(props: CanaryProps) {
         <p>
           <a href={href("deployments", stack, String(number))}>Deployment {number}</a> {shareText(canary)}.
         </p>
+        {isOpen(canary) && canary.ShareError && <p>Warning: {canary.ShareError}</p>}
         {isOpen(canary) && waitingLines(canary).map((line) => <p key={line}>{line}.</p>)}
         {Links.map((link) => (
           <p key={link}>

@@ -75,6 +75,7 @@ describe("a blue-green deployment", () => {
     assert.doesNotMatch(output, /is complete|live at|deployed/);
     assert.equal(await get("/"), "200 v1");
     assert.match(output, /^Link to the new version: http:\/\/canary\.internal\S+$/m);
+    assert.match((await project.run(["service", "ls", "--filter=name=canary_web"])).stdout, / (\d+)\/\1 /);
     const { stdout } = await project.run(["status"]);
     assert.doesNotMatch(stdout, /canary(_web)? is in progress/);
     assert.match(stdout, /deployment 2, gets 0% of the visitors.*canary_web +old .*canary_web +new /s);
@@ -102,6 +103,12 @@ describe("a blue-green deployment", () => {
     assert.doesNotMatch(again, /Nothing to change/);
     await project.ok("stack", "rollback");
     await serves("200 v2");
+
+    const audit = async () => (await project.run(["audit"])).stdout;
+    await until("the audit log has the canary", async () =>
+      (await audit()).includes("deployment 2, canary at 0%"),
+    );
+    assert.ok(!(await audit()).includes(/creel-canary=(\S+)/.exec(output)![1]!));
   });
 
   it("warns of a removed page that visitors request [long]", async () => {

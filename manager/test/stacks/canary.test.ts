@@ -1,69 +1,15 @@
 import assert from "node:assert/strict";
 import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CanaryCounts } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { canaryLinks, isHolding } from "@creel/shared/kinds/canary";
+import { canaryLinks, isHolding, toCanary } from "@creel/shared/kinds/canary";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { isChanging } from "../../src/features/scaling/spare-replicas.ts";
 import { canarySplit, servingTasks } from "../../src/state/feature-state/mod.ts";
-import { withReplicas } from "../../src/state/feature-state/scaling-rule.ts";
+import { isLive } from "../../src/state/store/mod.ts";
+import { CanaryCluster, holding, type Options, STACK, shop } from "./canary-cluster.ts";
 import { service } from "./cluster.ts";
-import { ProbedCluster, site } from "./probed-cluster.ts";
-
-type Options = Parameters<typeof site>[2];
-
-const STACK = { "com.docker.stack.namespace": "s" };
-const FOUR = { mode: { $case: "replicated", value: { replicas: 4 } } } as const;
-const AFTER_MIGRATION = { after: { migrate: "completed" } };
-
-const shop = (version: number, web: Options = {}) => [
-  service("migrate", `migrate:${version}`, { job: true }),
-  site("web", `web:${version}`, { ...FOUR, ...AFTER_MIGRATION, ...web }),
-  service("worker", `worker:${version}`, AFTER_MIGRATION),
-];
-
-class CanaryCluster extends ProbedCluster {
-  get web() {
-    return this.view.serviceByName("s_web")!;
-  }
-  get split() {
-    return canarySplit(this.view, this.web);
-  }
-  /** Such as "4 web:1, 1 web:2". */
-  get versions(): string {
-    const images = Map.groupBy(this.images("web").split(" ").sort(), (image) => image);
-    return [...images].map(([image, { length }]) => `${length} ${image}`).join(", ");
-  }
-  taskOf(image: string) {
-    return this.running("web").find(({ spec }) => spec.container.image === image)!;
-  }
-  async hold(services: Parameters<ProbedCluster["start"]>[0], canaryPercent = 10, more = {}) {
-    this.warnings = this.start(services, { canaryPercent, ...more }).warnings;
-    await this.probeUntil(() => isHolding(this.last) || hasEnded(this.last));
-    await this.probeFor(1000);
-    return this.last;
-  }
-  promote(percent?: number, number = 0): void {
-    this.request("promoteCanary", { stack: "s", author: "ann", number, percent });
-  }
-  scale(replicas: number): void {
-    const { id, meta, spec } = this.web;
-    this.request("updateService", { id, version: meta?.version, spec: withReplicas(spec, replicas) });
-  }
-  /** Records who serves the routes, after every change of the store. */
-  watch(): string[] {
-    const current = () => `${this.serving()}${this.split ? ` ${this.split.percent}%` : ""}`;
-    const seen = [current()];
-    this.onApply = () => void (current() !== seen.at(-1) && seen.push(current()));
-    return seen;
-  }
-}
-
-async function holding(web: Options = {}, percent = 10): Promise<CanaryCluster> {
-  const sim = new CanaryCluster(shop(1, web));
-  assert.equal((await sim.hold(shop(2, web), percent)).error, "");
-  return sim;
-}
+import { site } from "./probed-cluster.ts";
 
 const counts = (requests: number, errors: number, oldErrors: number) =>
   CanaryCounts.fromPartial({
@@ -210,13 +156,19 @@ describe("a canary", () => {
     await sim.deploy(shop(1, web));
     await sim.hold(shop(2, web));
     const old = servingTasks(sim.view, sim.web).map(({ id }) => id);
+    const first = sim.taskOf("web:2").id;
+    sim.onApply = () =>
+      assert.ok(sim.split?.percent === 10 && sim.split.tasks.some(({ id }) => id === first));
     sim.promote(100);
-    await sim.probeFor(400_000);
+    await sim.probeFor(30_000);
+    sim.onApply = () => {};
     assert.deepEqual([servingTasks(sim.view, sim.web).map(({ id }) => id), sim.split?.percent], [old, 10]);
-    assert.match(
-      sim.last.steps.find(({ service }) => service === "s_web")?.note ?? "",
-      /gets 10%.*insufficient/,
-    );
+    const { State, Percent, ShareError } = toCanary(sim.last, sim.last.canary!);
+    assert.deepEqual([State, Percent, sim.tasks("web").filter(isLive).length], ["holding", 10, 5]);
+    assert.match(ShareError ?? "", /cannot get 100%.*s_web cannot converge.*insufficient/);
+    sim.promote(50);
+    await sim.probeUntil(() => sim.split?.percent === 50);
+    assert.equal(sim.last.canary?.shareError, undefined);
     sim.promote();
     assert.deepEqual([(await sim.finish()).error, sim.versions], ["", "4 web:2"]);
   });

@@ -59,6 +59,8 @@ export interface Canary extends CanaryOutline {
   State: "starting" | "holding" | "promoted" | "ended";
   /** The share that it gets, or last got; absent until its checks have passed. */
   ServedPercent?: number;
+  /** Why the last higher share was given up. `Percent` is then the earlier share again. */
+  ShareError?: string;
   /** When it first got its share. */
   Since?: string;
   PromotedAt?: string;

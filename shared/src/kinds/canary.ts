@@ -62,6 +62,7 @@ export function toCanary(deployment: Deployment, canary: Canary): api.Canary {
     ...toCanaryOutline(canary),
     State: stateOf(deployment, canary),
     ServedPercent: canary.servedPercent,
+    ShareError: canary.shareError,
     Since: timeOf(canary.since),
     PromotedAt: timeOf(canary.promotedAt),
     PromotedBy: canary.promotedBy || undefined,

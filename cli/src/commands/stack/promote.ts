@@ -1,5 +1,5 @@
 // `creel stack promote`, for canaries. The promotion of images between environments is in up/promote.ts.
-import { invalid } from "@creel/shared/errors";
+import { conflict, invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -60,4 +60,6 @@ async function promoteCanary(
   const visitors = o.to === undefined ? "all visitors" : `${o.to}% of the visitors`;
   context.print(`Promoting deployment ${deployment.Number} of stack ${name} to ${visitors}`);
   await followDeployment(context, deployment, o);
+  const error = o.outcome.deployment.Canary?.ShareError;
+  if (error) throw conflict(error);
 }

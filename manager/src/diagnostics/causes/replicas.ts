@@ -5,7 +5,7 @@ import type { TaskErrorCode } from "@creel/shared/verdict";
 import { mayStillBeRunning } from "../../orchestration/loops/jobs/run.ts";
 import { endedWithin, exitedOnItsOwn, STARTUP_PERIOD } from "../../orchestration/loops/restart-policy.ts";
 import { slotsOf } from "../../orchestration/loops/slots.ts";
-import { expectedReplicas, sleepOf } from "../../state/feature-state/mod.ts";
+import { expectedReplicas, hasTwoVersions, sleepOf } from "../../state/feature-state/mod.ts";
 import {
   acceptsTraffic,
   errorCodeOf,
@@ -75,8 +75,12 @@ export function replicaStatusOf(view: StoreView, service: Service, now: Millis):
     failures: [],
     tasks: [],
   };
+  const hasCanary = hasTwoVersions(view, service);
+  // a canary's tasks are no replicas: they do not stand in for an old task
+  const isReplica = (task: TaskRecord): boolean =>
+    isJob(service) ? isOfCurrentRun(service, task) : !hasCanary || task.specVersion !== service.specVersion;
   for (const all of slotsOf(view, service).values()) {
-    const slot = isJob(service) ? all.filter((task) => isOfCurrentRun(service, task)) : all;
+    const slot = all.filter(isReplica);
     const task = slot.findLast(isWanted) ?? slot.at(-1);
     for (const each of all) if (!isFinished(each) && each !== task) replicas.tasks.push(each);
     if (!task) continue;
@@ -84,7 +88,7 @@ export function replicaStatusOf(view: StoreView, service: Service, now: Millis):
     if (counts || !isFinished(task)) replicas.tasks.push(task);
     if (!counts) continue;
     replicas.desired++;
-    const failure = failureOf(service, slot, task, now);
+    const failure = slotFailure(service, slot, task, now);
     if (failure) replicas.failures.push(failure);
     if (slot.some((each) => acceptsTraffic(each) && isReady(view.node(each.nodeId)))) replicas.running++;
     else if (hasCompleted(service, task)) replicas.completed++;
@@ -132,7 +136,8 @@ function hasCompleted(service: Service, { state, desiredState, madeBy }: TaskRec
   return isBetweenRuns && !isJob(service) && desiredState === TaskState.TASK_STATE_READY;
 }
 
-function failureOf(
+/** The earliest known crash of a slot that is in a crash loop, or a job's final failure. `task` is the slot's present one. */
+export function slotFailure(
   service: Service,
   slot: TaskRecord[],
   task: TaskRecord,

@@ -22,7 +22,7 @@ export function deploymentProblems(
     .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
   return latestDeployments(view).flatMap((deployment): DetectedProblem[] => {
     const { stack, number, state, error, steps } = deployment;
-    if (state === "completed" || isHolding(deployment)) return [];
+    if (state === "completed" || isHolding(deployment) || isWithdrawnCanary(view, deployment)) return [];
     const ID = `deployment/${stack}`;
     const commit = toCommit(deployment.commit);
     const hasFailed = hasEnded(deployment);
@@ -53,14 +53,25 @@ export function deploymentProblems(
   });
 }
 
-function outcomeOf(view: StoreView, deployment: Deployment): string {
-  const outcome = deployment.cancellation ? "was cancelled" : "has failed";
-  if (!deployment.undone) return outcome;
-  const kept = deployment.steps
+/** To decide against a canary is one of its normal ends. */
+function isWithdrawnCanary(view: StoreView, deployment: Deployment): boolean {
+  const { canary, cancellation, undone } = deployment;
+  return canary?.promotedAt === 0 && !!cancellation && undone && keptServices(view, deployment).length === 0;
+}
+
+/** The services that a rolled-back deployment has left at their new version. */
+function keptServices(view: StoreView, deployment: Deployment): string[] {
+  return deployment.steps
     .filter(({ attempts, state }) => attempts > 0 && state !== "undone")
     .flatMap(({ service }) => view.serviceByName(service) ?? [])
     .filter((service) => !isJob(service) && isUpdated(deployment, service.spec.name))
     .map(({ spec }) => spec.name);
+}
+
+function outcomeOf(view: StoreView, deployment: Deployment): string {
+  const outcome = deployment.cancellation ? "was cancelled" : "has failed";
+  if (!deployment.undone) return outcome;
+  const kept = keptServices(view, deployment);
   return kept.length > 0
     ? `${outcome}; not rolled back: ${kept.join(", ")}`
     : `${outcome} and was rolled back`;

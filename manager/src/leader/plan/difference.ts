@@ -2,6 +2,7 @@ import type { PlannedService, PlannedTask } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { byAge, type SlotKey } from "../../orchestration/loops/slots.ts";
 import { strandedSleepers } from "../../orchestration/scheduler/mod.ts";
+import { hasTwoVersions } from "../../state/feature-state/mod.ts";
 import { isLive, type StoreView, type TaskRecord } from "../../state/store/mod.ts";
 
 /** The services that differ between two states, with one entry per slot (or per node of a global service). */
@@ -37,9 +38,15 @@ function changeOf(previous: Service | undefined, next: Service | undefined): Pla
 }
 
 function taskDifferences(before: StoreView, after: StoreView, serviceId: string): PlannedTask[] {
-  const tasksBefore = bySlot(before.recordsOfService(serviceId), isLive);
+  // a canary's task runs beside the old one of its slot, so each has its own entry
+  const isCanary = (task: TaskRecord): boolean =>
+    isCanaryIn(before, task) || (!before.record(task.id) && isCanaryIn(after, task));
+  const keyOf = (task: TaskRecord): SlotKey =>
+    isCanary(task) ? `canary ${task.slot}` : task.slot || task.nodeId;
+  const tasksBefore = bySlot(before.recordsOfService(serviceId), keyOf, isLive);
   const tasksAfter = bySlot(
     after.recordsOfService(serviceId),
+    keyOf,
     (task) => isLive(task) || (isCompleted(task) && !before.record(task.id)),
   );
   const tasks: PlannedTask[] = [];
@@ -53,14 +60,23 @@ function taskDifferences(before: StoreView, after: StoreView, serviceId: string)
   return tasks.sort((a, b) => a.slot - b.slot);
 }
 
+function isCanaryIn(view: StoreView, { serviceId, specVersion }: TaskRecord): boolean {
+  const service = view.service(serviceId);
+  return service?.specVersion === specVersion && hasTwoVersions(view, service);
+}
+
 function isCompleted(task: TaskRecord | undefined): boolean {
   return task?.state === TaskState.TASK_STATE_COMPLETE;
 }
 
 /** The newest of these tasks in each slot, or on each node for a global service. */
-function bySlot(tasks: TaskRecord[], counts: (task: TaskRecord) => boolean): Map<SlotKey, TaskRecord> {
+function bySlot(
+  tasks: TaskRecord[],
+  keyOf: (task: TaskRecord) => SlotKey,
+  counts: (task: TaskRecord) => boolean,
+): Map<SlotKey, TaskRecord> {
   const oldestFirst = tasks.filter(counts).sort(byAge);
-  return new Map(oldestFirst.map((task) => [task.slot || task.nodeId, task]));
+  return new Map(oldestFirst.map((task) => [keyOf(task), task]));
 }
 
 function compare(previous: TaskRecord | undefined, next: TaskRecord | undefined): PlannedTask {

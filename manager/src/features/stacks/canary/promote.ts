@@ -5,9 +5,13 @@ import type { Deployment, DeploymentStep, PromoteCanary } from "@creel/shared/ge
 import { write } from "@creel/shared/kind";
 import { isHolding, openCanary, takesShare } from "@creel/shared/kinds/canary";
 import { contentOf, DEPLOYMENTS, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import type { Proposal, RequestContext } from "../../../control/proposal.ts";
+import { terminationCause } from "../../../diagnostics/causes/cause.ts";
+import { currentTasks } from "../../../diagnostics/causes/progress.ts";
+import { hasTwoVersions } from "../../../state/feature-state/mod.ts";
 import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
-import type { StoreView } from "../../../state/store/mod.ts";
+import { hasFailed, type StoreView } from "../../../state/store/mod.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { untilPromotion } from "../rollout/canary.ts";
 
@@ -24,12 +28,19 @@ export function promoteCanary(
   if (!deployment?.canary) throw conflict(`stack ${stack} has no canary: see creel stack history ${stack}`);
   if (number > 0 && number !== deployment.number)
     throw conflict(`the canary of stack ${stack} is deployment ${deployment.number}, not ${number}`);
+  if (hasFailedCanary(view, deployment))
+    throw conflict(
+      `the canary of stack ${stack} has failed, and is being rolled back: see creel stack history ${stack}`,
+    );
+  const now = clock.now();
   const store = (changes: Partial<Deployment>): Action =>
     write([DEPLOYMENTS.put({ ...deployment, ...changes }, deployment.meta.version)]);
   if (percent !== undefined) {
     checkPercent(percent);
     return {
-      actions: [store({ canary: { ...deployment.canary, percent } })],
+      actions: [
+        store({ canary: { ...deployment.canary, percent, percentChangedAt: now, shareError: undefined } }),
+      ],
       id: deployment.id,
       warnings: [],
     };
@@ -40,7 +51,6 @@ export function promoteCanary(
   if (changed) throw conflict(`service ${changed.service} ${CHANGED_MANUALLY}`);
 
   // The rest is an update that begins now: the canary's earlier crashes and its age do not count against it.
-  const now = clock.now();
   const isServing = ({ service, state }: DeploymentStep) =>
     state === "running" && takesShare(deployment, service);
   const steps = deployment.steps.map((step) => ({
@@ -52,12 +62,30 @@ export function promoteCanary(
     const service = attempts > 0 && takesShare(deployment, name) ? view.serviceByName(name) : undefined;
     return service ? [...restartUpdate(service, now), ...scaleToRelease(view, deployment, service)] : [];
   });
-  const canary = { ...deployment.canary, promotedAt: now, promotedBy: author };
+  const canary = { ...deployment.canary, promotedAt: now, promotedBy: author, shareError: undefined };
+  const warnings = [...deployment.warnings, ...crashWarnings(view, deployment)];
   return {
-    actions: [store({ canary, steps, probationUntil: 0 }), ...updates],
+    actions: [store({ canary, steps, warnings, probationUntil: 0 }), ...updates],
     id: deployment.id,
     warnings: [],
   };
+}
+
+/** After a promotion, a service's `failure_action` could keep the version that has failed. */
+function hasFailedCanary(view: StoreView, deployment: Deployment): boolean {
+  return deployment.steps.some(({ service, state }) => {
+    const rollout = view.of(ROLLOUTS).get(view.serviceByName(service)?.id ?? "");
+    const hasFault = rollout?.deployment === deployment.id && rollout.fault !== undefined;
+    return takesShare(deployment, service) && (state === "failed" || hasFault);
+  });
+}
+
+function crashWarnings(view: StoreView, deployment: Deployment): string[] {
+  return deployment.steps.flatMap(({ service: name }) => {
+    const service = view.serviceByName(name);
+    const crash = service && hasTwoVersions(view, service) && currentTasks(view, service).findLast(hasFailed);
+    return crash ? `WARNING: the canary of ${name} has crashed: ${terminationCause(view, crash).text}` : [];
+  });
 }
 
 function restartUpdate({ id: serviceId, meta, updateStatus }: Service, now: Millis): Action[] {

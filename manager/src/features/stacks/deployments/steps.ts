@@ -158,7 +158,9 @@ function recordObservation(observed: Observation, next: Transition, { duration }
   if (phase === "finishing")
     append(round.warnings, [...(rollout?.warnings ?? []), ...(siteWatchOf(round)?.warnings ?? [])]);
   const wakeAt = round.isDryRun && !isUnplaced(observed) ? verdict.deadline : round.now + TICK_MS;
-  if (isPhase(next.state) && !isHolding(round.deployment)) round.wakeAt = Math.min(round.wakeAt, wakeAt);
+  const { canary } = round.deployment;
+  const isIdle = isHolding(round.deployment) && canary?.percent === canary?.servedPercent;
+  if (isPhase(next.state) && !isIdle) round.wakeAt = Math.min(round.wakeAt, wakeAt);
 }
 
 /** Stops a cancelled deployment's steps. An unscheduled job is removed, or it would start later. */

@@ -26,6 +26,7 @@ import {
 } from "../../../state/store/mod.ts";
 import { isAwaitedAs } from "../round.ts";
 import { isRecovering, lastNodeOutage } from "../unrelated-failures.ts";
+import { lastingCanaryCrash } from "./canary.ts";
 import type { RolloutFailures } from "./machine.ts";
 import type { Observation } from "./observation.ts";
 import { brokenSiteOf } from "./sites.ts";
@@ -60,11 +61,10 @@ export function detectFailures(observed: Observation): RolloutFailures {
 export function regressionOf(observed: Observation): CheckFailure | undefined {
   const { round, rollout, ready, step, phase } = observed;
   if (!rollout) return undefined;
-  // a canary that has passed its probation is judged only by its responses
-  if (rollout.fault || phase === "canary") return rollout.fault;
-  const crashed = crashedTask(observed, rollout);
+  if (rollout.fault) return rollout.fault;
+  const crashed = phase === "canary" ? lastingCanaryCrash(observed) : crashedTask(observed, rollout);
   if (crashed) return { taskId: crashed.id, text: "" };
-  const site = phase === "finishing" ? undefined : brokenSiteOf(round, step);
+  const site = phase === "finishing" || phase === "canary" ? undefined : brokenSiteOf(round, step);
   return site && { taskId: ready.fresh[0]?.id ?? "", text: `breaks the site: ${site.text}` };
 }
 

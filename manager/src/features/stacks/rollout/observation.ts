@@ -46,7 +46,12 @@ export function observe(
   const phase = phaseOf(round, rollout);
   const serverGoal = isDryRun || rollout?.passed ? "ready" : "steady";
   const verdict = verdictOf(view, service, now, {
-    since: Math.max(step.appliedAt, round.leadsSince, rollout?.passed ? deployment.probationUntil : 0),
+    since: Math.max(
+      step.appliedAt,
+      round.leadsSince,
+      deployment.canary?.percentChangedAt ?? 0,
+      rollout?.passed ? deployment.probationUntil : 0,
+    ),
     timeoutMs: deployment.timeout,
     goal: isAwaitedAs(round, step.service, "completed") ? "completed" : serverGoal,
     failsWithRollback: step.changes ? "begun" : undefined,

@@ -1,7 +1,7 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { mainVersion } from "../../../state/feature-state/mod.ts";
-import { acceptsTraffic, isWanted, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
+import { mainVersion, readyTasks } from "../../../state/feature-state/mod.ts";
+import { isWanted, type StoreView, type TaskRecord } from "../../../state/store/mod.ts";
 import { createTasks, newCause, stopTasks } from "../actions.ts";
 import { fillSlots } from "../fill-slots.ts";
 import type { LoopContext } from "../loop.ts";
@@ -39,8 +39,9 @@ export function keepCanary(
     nodeId: "",
     desiredState: TaskState.TASK_STATE_RUNNING,
   }));
+  const serving = new Set(readyTasks(view, service).fresh.map(({ slot }) => slot));
   const surplus = taken
-    .toSorted((a, b) => Number(b.fresh.some(acceptsTraffic)) - Number(a.fresh.some(acceptsTraffic)))
+    .toSorted((a, b) => Number(serving.has(b.slot)) - Number(serving.has(a.slot)))
     .slice(replicas)
     .flatMap(({ fresh }) => fresh.filter(isWanted));
   const lost = new Map(slots.filter(({ old }) => !isFilled(main, old)).map(({ slot, old }) => [slot, old]));
