@@ -91,6 +91,14 @@ describe("the old version beside a canary", () => {
     assert.equal(running(), 0);
   });
 
+  it("keeps the replicas that autoscaling has added, after a rollback", async () => {
+    const sim = await holding({ labels: { "creel.scale.min": "2", "creel.scale.max": "10" } });
+    sim.apply(setReplicas(scaledOf(sim.web)!, 8, { cause: "no-room" }, sim.now));
+    await sim.probeFor(20_000);
+    await sim.deploy(undefined);
+    assert.equal(sim.versions, "8 web:1");
+  });
+
   it("is kept in the plan of a rollback", async () => {
     const sim = await holding();
     const raft = { id: 1, voters: [1], progress: [] } as unknown as RaftStatus;
