@@ -4,8 +4,8 @@ import type { Command } from "commander";
 import type { Model } from "./compose/model.ts";
 import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
+import { mayBeInProject } from "./project-files.ts";
 import { type ObjectKind, onlyReads, pathOf, resolvesOwnStack, slotOf } from "./scope/arguments.ts";
-import { findByComposeName } from "./scope/compose-name.ts";
 import { isContainer, isNode, kindOf, NAMES } from "./short-names.ts";
 import type { StackEnvironment } from "./stack-environment.ts";
 
@@ -16,7 +16,7 @@ export async function impliedEnvironment(
   context: Context,
   command: Command,
 ): Promise<StackEnvironment | undefined> {
-  if (!isReadOnlyCommand(command)) return undefined;
+  if (!isReadOnlyCommand(command) || !mayBeInProject()) return undefined;
   if (resolvesOwnStack(command)) return selectsStack(command) ? undefined : await onlyEnvironment(context);
   const names = namesOf(command);
   const environment = names.length > 0 ? await onlyEnvironment(context) : undefined;
@@ -97,6 +97,7 @@ async function existsOnCurrentDaemon(
   name: string,
 ): Promise<boolean> {
   const isService = kind === "service";
+  const { findByComposeName } = await import("./scope/compose-name.ts");
   const found = await Promise.allSettled([
     NAMES[kind](client).then((all) => all.includes(key) || all.includes(name)),
     isService && isContainer(client, name),

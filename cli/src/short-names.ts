@@ -7,6 +7,7 @@ import { clusterName } from "./compose/convert/names.ts";
 import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
 import { UnnamedEnvironment } from "./error.ts";
+import { mayBeInProject } from "./project-files.ts";
 import type { Client } from "./rest/client.ts";
 import { type ObjectKind as Kind, pathOf, resolvesOwnStack, type Slot, slotOf } from "./scope/arguments.ts";
 
@@ -42,7 +43,7 @@ export async function runWithFullNames<A extends unknown[]>(
     const slot = slotOf(command, argument);
     const kind = slot && kindOf(command, slot);
     const given = [args[i] ?? []].flat() as string[];
-    if (!slot || !kind || given.length === 0) continue;
+    if (!slot || !kind || given.length === 0 || !mayBeInProject(context.workstation)) continue;
     const names = await fullArguments(context, kind, given, slot).catch((error: Error) => {
       // The command works without a compose file, and reports an unreachable daemon itself.
       debug(`no short names: ${error.message}`);

@@ -4,12 +4,11 @@ import { delimiter, dirname, join, relative, resolve } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { readText } from "@creel/shared/text";
 import { readFileOrStdin } from "../options/files.ts";
+import { COMPOSE_FILES } from "../project-files.ts";
 import { parseEnvFile, withoutEnvComments } from "./env-file.ts";
 import type { Environment } from "./environment.ts";
 import { Problems } from "./problems.ts";
 
-/** The names of a project's compose file, in the order in which they are tried. */
-export const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 const overrideOf = (file: string): string => file.replace(/(\.ya?ml)$/, ".override$1");
 
 type SearchContext = Pick<Environment, "env" | "folder">;

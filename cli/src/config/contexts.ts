@@ -1,8 +1,8 @@
-import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { removeTreeSync } from "@creel/shared/remove-tree";
+import { sha256Hex } from "@creel/shared/sha256";
 import { pemOf } from "@creel/shared/text";
 import { configDir, readConfig, readJson, writeAtomically, writeConfig } from "./files.ts";
 
@@ -50,8 +50,6 @@ export function withHosts(context: StoredContext, addresses: string[]): StoredCo
   };
 }
 
-const digest = (name: string) => createHash("sha256").update(name).digest("hex");
-
 /** Contexts in docker's configuration folder, so that docker and creel share them. */
 export class ContextStore {
   readonly #dir: string;
@@ -96,7 +94,7 @@ export class ContextStore {
   remove(name: string): void {
     this.get(name);
     if (this.#dockerContext() === name) this.use(DEFAULT);
-    removeTreeSync(join(this.#dir, "contexts/meta", digest(name)));
+    removeTreeSync(join(this.#dir, "contexts/meta", sha256Hex(name)));
     removeTreeSync(this.tlsPath(name));
   }
 
@@ -106,10 +104,10 @@ export class ContextStore {
   }
 
   metaPath(name: string): string {
-    return join(this.#dir, "contexts/meta", digest(name), "meta.json");
+    return join(this.#dir, "contexts/meta", sha256Hex(name), "meta.json");
   }
   tlsPath(name: string): string {
-    return join(this.#dir, "contexts/tls", digest(name));
+    return join(this.#dir, "contexts/tls", sha256Hex(name));
   }
 
   /** The current context's name. */

@@ -9,7 +9,6 @@ import { invalid } from "@creel/shared/errors";
 import { hostName } from "@creel/shared/policy";
 import { STACK_NAME } from "@creel/shared/stack";
 import { decodeText, textOf } from "@creel/shared/text";
-import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { didYouMean, Problems } from "../compose/problems.ts";
 import {
   bool,
@@ -24,11 +23,11 @@ import {
 } from "../compose/read/schema.ts";
 import { withoutYamlComments } from "../compose/yaml/comments.ts";
 import { parseYaml } from "../compose/yaml/parse.ts";
+import { COMPOSE_FILES, ENVIRONMENTS_FILE, MISNAMED_ENVIRONMENTS_FILE } from "../project-files.ts";
 import type { StackEnvironment } from "../stack-environment.ts";
 import { PUBLISH_ENTRY } from "./ports.ts";
 import { hostOf, previewLabel } from "./preview-names.ts";
 
-export const ENVIRONMENTS_FILE = "creel.yaml";
 /** The `-e` name that selects the values shared by all previews. */
 export const ALL_PREVIEWS = "previews";
 /** The comment with which `creel init` begins the file. */
@@ -230,7 +229,7 @@ export function findEnvironments(start: string): Environments | undefined {
 }
 
 function environmentsIn(folder: string): Environments | undefined {
-  const [file, misnamed] = [join(folder, ENVIRONMENTS_FILE), join(folder, "creel.yml")];
+  const [file, misnamed] = [join(folder, ENVIRONMENTS_FILE), join(folder, MISNAMED_ENVIRONMENTS_FILE)];
   if (!existsSync(file)) {
     if (existsSync(misnamed) && hasEnvironments(decodeText(readFileSync(misnamed))))
       throw invalid(`${misnamed} is ignored: rename it to ${ENVIRONMENTS_FILE}`);

@@ -5,8 +5,9 @@ import { join, relative } from "node:path";
 import { isCreelError } from "@creel/shared/errors";
 import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.ts";
 import { UnnamedEnvironment } from "../error.ts";
+import { ENVIRONMENTS_FILE } from "../project-files.ts";
 import { describeEnvironment, type StackEnvironment } from "../stack-environment.ts";
-import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
+import { findEnvironments } from "./file.ts";
 import { portEntries, publishOnly, unmatchedEntries } from "./ports.ts";
 import { makePreview } from "./preview-model.ts";
 

@@ -4,12 +4,12 @@ import { join, relative } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import {
   ALL_PREVIEWS,
-  ENVIRONMENTS_FILE,
   type Environments,
   findEnvironments,
   parseEnvironments,
 } from "../environments/file.ts";
 import { isListed, portEntries, unmatchedEntries } from "../environments/ports.ts";
+import { ENVIRONMENTS_FILE } from "../project-files.ts";
 import { additionsFor } from "./additions.ts";
 import { type Answers, type InitOptions, type Prompter, promptForEnvironments } from "./answers.ts";
 import { promptForWorkflow } from "./ci.ts";

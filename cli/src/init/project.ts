@@ -5,12 +5,12 @@ import { delimiter, join, relative, resolve, sep } from "node:path";
 import { invalid } from "@creel/shared/errors";
 import { ROUTE_LABEL } from "@creel/shared/labels";
 import { decodeText } from "@creel/shared/text";
-import { COMPOSE_FILES } from "../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../compose/load.ts";
 import type { Service } from "../compose/model.ts";
 import { trackedFiles } from "../compose/paths/git.ts";
 import { type Lookup, variablesIn } from "../compose/variables.ts";
 import { composeLabels } from "../policy.ts";
+import { COMPOSE_FILES } from "../project-files.ts";
 
 /** The label of a service's main route. */
 export const HOSTS_LABEL = `${ROUTE_LABEL}hosts`;

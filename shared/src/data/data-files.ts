@@ -1,6 +1,6 @@
 // Heuristics by which clients and nodes recognize application data files.
-import { createHash } from "node:crypto";
 import { posix } from "node:path";
+import { sha256Hex } from "../util/sha256.ts";
 
 const DATA_NAME = /(\.(db|sqlite\d?|rdb|aof|log|mdb|duckdb)|-(wal|shm|journal)|acme\.json)$/i;
 const DATA_MAGIC = /^(SQLite format 3\0|REDIS\d{4})/;
@@ -36,7 +36,7 @@ export function dataPathsIn(entries: { path: string; type: string; data: Buffer 
 
 /** The fingerprint by which file tree entries are compared. */
 export function entryDigest(type: string, data: Buffer | undefined): string {
-  return type === "folder" || !data ? type : `${type} ${createHash("sha256").update(data).digest("hex")}`;
+  return type === "folder" || !data ? type : `${type} ${sha256Hex(data)}`;
 }
 
 const PLACEHOLDERS = new Set([".gitkeep", ".gitignore", ".keep", ".placeholder", ".DS_Store"]);

@@ -1,8 +1,8 @@
 // The names and labels that Docker Compose would give the containers of a stack.
-import { createHash } from "node:crypto";
 import { STACK_LABEL } from "../docker/stack.ts";
 import type { Task } from "../gen/creel/cluster/v1/objects.ts";
 import { factsIn } from "../policy/facts.ts";
+import { sha256Hex } from "../util/sha256.ts";
 
 type Replica = Pick<Task, "serviceName" | "serviceLabels" | "slot"> & {
   spec?: { networks: { aliases: string[] }[] };
@@ -17,7 +17,7 @@ const MAX_NAME = 63;
 export function clusterName(stack: string, key: string): string {
   const name = `${stack}_${key}`;
   if (name.length <= MAX_NAME && /^[\w-]*[a-zA-Z0-9]$/.test(name)) return name;
-  const suffix = `-${createHash("sha256").update(name).digest("hex").slice(0, 6)}`;
+  const suffix = `-${sha256Hex(name).slice(0, 6)}`;
   return name.replaceAll(".", "-").slice(0, MAX_NAME - suffix.length) + suffix;
 }
 

@@ -13,6 +13,7 @@ import {
   listOptions,
   shorten,
 } from "../../output/listing.ts";
+import { mayBeInProject } from "../../project-files.ts";
 import { portsText } from "./ports.ts";
 
 interface LsOptions extends ListOptions {
@@ -52,7 +53,7 @@ async function listContainers({ client, print, warn }: Context, o: LsOptions): P
     },
   });
   for (const line of await formatList(containers, view(o), o)) print(line);
-  if (o.quiet || o.format || o.filter) return;
+  if (o.quiet || o.format || o.filter || !mayBeInProject()) return;
   if ((await import("../../environments/current-project.ts")).isInProject())
     warn("These are the containers on one node. For this project on all nodes, use creel compose ps");
 }

@@ -4,15 +4,10 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { fullName } from "../../command.ts";
 import { type Context, makeContext } from "../../context.ts";
-import {
-  ALL_PREVIEWS,
-  allPreviews,
-  ENVIRONMENTS_FILE,
-  environmentNamed,
-  previewNamed,
-} from "../../environments/file.ts";
+import { ALL_PREVIEWS, allPreviews, environmentNamed, previewNamed } from "../../environments/file.ts";
 import { errorText } from "../../error.ts";
 import type { GlobalOptions } from "../../global-options.ts";
+import { ENVIRONMENTS_FILE } from "../../project-files.ts";
 import { describeEnvironment, type StackEnvironment } from "../../stack-environment.ts";
 import type { FileOptions } from "./files.ts";
 

@@ -7,7 +7,7 @@ import type { StackObjects } from "../../compose/existing.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { ResolvedPath } from "../../compose/paths/resolve.ts";
 import type { Context } from "../../context.ts";
-import { ENVIRONMENTS_FILE, findEnvironments, mayShareCluster } from "../../environments/file.ts";
+import { findEnvironments, mayShareCluster } from "../../environments/file.ts";
 import {
   declaredUses,
   overlap,
@@ -15,6 +15,7 @@ import {
   type ResourceUse,
   usesOf,
 } from "../../environments/overlap.ts";
+import { ENVIRONMENTS_FILE } from "../../project-files.ts";
 import { describeEnvironment, type StackEnvironment } from "../../stack-environment.ts";
 import { stackFilter } from "./objects.ts";
 
