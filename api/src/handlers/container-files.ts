@@ -4,13 +4,13 @@ import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
-import { checkPath, flag, text, texts } from "../http/query.ts";
+import { checkPath, flag, type Query, text, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { committedConfig } from "../map/new-image-config.ts";
 import { toPathStat } from "../map/path-stat.ts";
 import { bodyOf } from "../schema/body.ts";
-import { resolveComposeName } from "../stacks/compose-names.ts";
+import { resolveComposeName, withComposeName } from "../stacks/compose-names.ts";
 
 const readConfig = bodyOf(CreateContainerSchema);
 const COMMIT_TIMEOUT_MS = 30 * 60_000;
@@ -28,17 +28,21 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
     sendArchive(context, reply, (options) => containers.export({ id: request.params.id }, options)),
   );
 
-  const stat = async (path: { id: string; path: string }, reply: FastifyReply) => {
-    if (path.path === "") throw invalid("missing required parameter: path");
-    reply.header("X-Docker-Container-Path-Stat", toPathStat(await containers.statPath(path)));
+  /** Describes the path in a header, and returns it with the container that the name stands for. */
+  const stat = (name: string, query: Query, reply: FastifyReply) => {
+    const path = checkPath("path", text(query, "path"));
+    if (path === "") throw invalid("missing required parameter: path");
+    return withComposeName(context, name, async (id) => {
+      reply.header("X-Docker-Container-Path-Stat", toPathStat(await containers.statPath({ id, path })));
+      return { id, path };
+    });
   };
 
   rest.add(
     "HEAD /containers/:id/archive",
     { access: "admin:container", forwarded: true },
     async ({ params, query }, reply) => {
-      const id = await resolveComposeName(context, params.id);
-      await stat({ id, path: checkPath("path", text(query, "path")) }, reply);
+      await stat(params.id, query, reply);
       return reply.code(200).send();
     },
   );
@@ -47,9 +51,7 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
     "GET /containers/:id/archive",
     { access: "admin:container", forwarded: true },
     async ({ params, query }, reply) => {
-      const id = await resolveComposeName(context, params.id);
-      const path = { id, path: checkPath("path", text(query, "path")) };
-      await stat(path, reply);
+      const path = await stat(params.id, query, reply);
       await sendArchive(context, reply, (options) => containers.readArchive(path, options));
     },
   );

@@ -13,7 +13,7 @@ import { RAW_STREAM } from "../http/stream.ts";
 import { toStream } from "../http/upgrade.ts";
 import { toCommand, toConsoleSize } from "../map/container-spec.ts";
 import { bodyOf } from "../schema/body.ts";
-import { resolveComposeName } from "../stacks/compose-names.ts";
+import { withComposeName } from "../stacks/compose-names.ts";
 
 const readCreate = bodyOf(ExecCreateSchema);
 const readStart = bodyOf(ExecStartSchema);
@@ -61,8 +61,7 @@ export function execHandlers(rest: RestTable, context: ApiContext): void {
           message: "privileged commands are only possible on the node of the container",
         });
       }
-      const { id } = await containers.execCreate({
-        containerId: await resolveComposeName(context, request.params.id),
+      const spec = {
         cmd,
         env: body.Env ?? [],
         workingDir: body.WorkingDir ?? "",
@@ -74,7 +73,10 @@ export function execHandlers(rest: RestTable, context: ApiContext): void {
         privileged: body.Privileged ?? false,
         detachKeys: body.DetachKeys ?? "",
         consoleSize: toConsoleSize(body.ConsoleSize),
-      });
+      };
+      const { id } = await withComposeName(context, request.params.id, (containerId) =>
+        containers.execCreate({ ...spec, containerId }),
+      );
       reply.code(201);
       return { Id: id };
     },

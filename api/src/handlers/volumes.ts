@@ -74,10 +74,15 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
       const message = `remove ${name}: volume is in use by service ${sleeper}, also while that sleeps: remove the service first, or stop it with creel service scale ${sleeper}=0`;
       throw new CreelError("volume_in_use", { message });
     }
-    if (isKept || !needOf(name)) await removeEndedTasks(context, name);
+    const remove = () => volumes.remove({ name, force: flag(request.query, "force") });
+    const removeWithEndedTasks = async (error: unknown) => {
+      if (!isCreelError(error, "volume_in_use") || (needOf(name) && !isKept)) throw error;
+      await removeEndedTasks(context, name);
+      await remove();
+    };
     if (await isLost(context, name))
       await context.cluster.control({ kind: { $case: "forgetLostVolume", value: name } });
-    else await volumes.remove({ name, force: flag(request.query, "force") });
+    else await remove().catch(removeWithEndedTasks);
     return reply.code(204).send();
   });
 
