@@ -227,4 +227,15 @@ describe("volumes", () => {
     assert.equal(await cli.ok("volume", "rm", "used"), "used");
     assert.equal(readFileSync(join(host, "there"), "utf8"), "of the host\n");
   });
+
+  it("are removed with the containers of ended tasks, unless another container mounts them", async () => {
+    const mount = ["-v", "of-task:/data", "busybox", "true"];
+    await cli.ok("run", "--name", "ended-task", "--label", "com.docker.swarm.task.id=ended", ...mount);
+    await cli.ok("run", "--name", "no-task", ...mount);
+    assert.match((await cli.fails("volume", "rm", "of-task")).stderr, /volume is in use/);
+    await cli.ok("container", "inspect", "ended-task");
+    await cli.ok("rm", "no-task");
+    await cli.ok("volume", "rm", "of-task");
+    assert.match((await cli.fails("container", "inspect", "ended-task")).stderr, /No such container/);
+  });
 });
