@@ -18,8 +18,10 @@ class FaultyEngine extends SimulatedEngine {
     if (this.inUse) throw new CreelError("network_in_use");
     await super.removeNetwork(id);
   }
+  applied = 0;
   override async applyEndpoints() {
     if (this.fault) throw this.fault;
+    this.applied++;
   }
 }
 
@@ -27,7 +29,7 @@ describe("a network that fails on a node", () => {
   let engine: FaultyEngine;
   let networks: Networks;
   const apply = (networkId: string, full: boolean) =>
-    networks.applyEndpoints(ApplyRequest.fromPartial({ networkId, full }));
+    networks.applyEndpoints(ApplyRequest.fromPartial({ networkId, full, remove: ["web"] }));
   const assign = async (id: string) => {
     await networks.retain(new Set([id]));
     await networks.set([AssignedNetwork.fromPartial({ network: { id, spec: { name: "shop" } } })]);
@@ -82,5 +84,43 @@ describe("a network that fails on a node", () => {
     assert.equal(networks.warnings().length, 1);
     await apply("new", true);
     assert.deepEqual(networks.warnings(), []);
+  });
+});
+
+describe("an update of a network's endpoints", () => {
+  const [here, elsewhere] = ["10.0.0.2", "10.0.0.3"];
+  let engine: FaultyEngine;
+  let networks: Networks;
+  const reachesEngine = async (request: Parameters<typeof ApplyRequest.fromPartial>[0]) => {
+    const before = engine.applied;
+    await networks.applyEndpoints({ ...ApplyRequest.fromPartial(request), networkId: "n" });
+    return engine.applied > before;
+  };
+  beforeEach(async () => {
+    engine = new FaultyEngine();
+    networks = new Networks(engine, systemClock, createLogger("fatal"), () => {});
+    await networks.set([AssignedNetwork.fromPartial({ network: { id: "n", spec: { name: "shop" } } })]);
+  });
+  afterEach(() => networks.stop());
+
+  it("is left out if it only withdraws addresses that are on no other node", async () => {
+    assert.ok(await reachesEngine({ full: true, setPeers: [{ address: elsewhere }] }));
+    assert.ok(!(await reachesEngine({ removePeers: [here] })));
+    assert.ok(await reachesEngine({ removePeers: [here, elsewhere] }));
+    assert.ok(!(await reachesEngine({ removePeers: [elsewhere] })));
+    assert.ok(await reachesEngine({ setPeers: [{ address: here }] }));
+    assert.ok(await reachesEngine({ removePeers: [here] }));
+  });
+
+  it("is applied if it has anything else, or the engine's peers are unknown", async () => {
+    assert.ok(await reachesEngine({ removePeers: [here] }));
+    for (const request of [
+      { full: true },
+      { full: true },
+      { set: [{ id: "web" }] },
+      { remove: ["web"] },
+      { announcementKeys: {} },
+    ])
+      assert.ok(await reachesEngine(request), JSON.stringify(request));
   });
 });

@@ -55,6 +55,16 @@ export function createRehearsalBridge(engine: Engine): Promise<void> {
   );
 }
 
+/**
+ * The leader withdraws the address of each task that starts or ends here, in case it was on another node. Usually it was not, and the
+ * tasks of the same message need not wait for the engine.
+ */
+function changesNothing(request: ApplyRequest, peers: ReadonlySet<string>): boolean {
+  const { full, set, remove, setPeers, removePeers, announcementKeys } = request;
+  if (full || announcementKeys || set.length + remove.length + setPeers.length > 0) return false;
+  return !removePeers.some((address) => peers.has(address));
+}
+
 /** Creates and removes this node's overlay networks. One that fails affects only the containers that need it. */
 export class Networks implements NetworkKinds {
   readonly #engine: Engine;
@@ -68,6 +78,8 @@ export class Networks implements NetworkKinds {
   readonly #assigned = new Set<string>();
   readonly #wanted = new Map<string, Network>();
   readonly #failures = new Map<string, Failure>();
+  /** By network, the addresses that the engine may know as peers. Unknown until a full table has been applied. */
+  readonly #peers = new Map<string, Set<string>>();
   readonly ingress = new Set<string>();
   readonly internal = new Set<string>();
 
@@ -118,11 +130,16 @@ export class Networks implements NetworkKinds {
     const wanted = this.#wanted.get(networkId);
     const hadFailed = this.#failures.has(networkId);
     if (!wanted || (hadFailed && !full)) return;
+    const peers = this.#peers.get(networkId);
+    if (peers && changesNothing(request, peers)) return;
+    for (const { address } of request.setPeers) peers?.add(address);
     try {
       // retry the creation, so that the reported error is the root cause rather than "no such network"
       if (hadFailed) await this.#engine.createNetwork(wanted);
       await this.#engine.applyEndpoints(request);
       this.#failures.delete(networkId);
+      if (full) this.#peers.set(networkId, new Set(request.setPeers.map(({ address }) => address)));
+      else for (const address of request.removePeers) peers?.delete(address);
     } catch (error) {
       await this.#fail(wanted, error);
     }
@@ -198,6 +215,7 @@ export class Networks implements NetworkKinds {
     for (const id of this.#wanted.keys()) {
       if (this.#assigned.has(id)) continue;
       this.#wanted.delete(id);
+      this.#peers.delete(id);
       this.#failures.delete(id);
     }
     this.#removalTimer?.cancel();
