@@ -221,6 +221,17 @@ async function watch(
   logger: Logger,
 ): Promise<void> {
   let first = true;
+  // a start has several events, and each report may cost an inspection
+  const changed = new Set<string>();
+  const report = (id: string): void => {
+    if (changed.size === 0)
+      setImmediate(() => {
+        const ids = [...changed];
+        changed.clear();
+        if (!signal.aborted) for (const each of ids) onChange(each);
+      });
+    changed.add(id);
+  };
   // collects OOM kills from before creeld started; on failure, the loop lists them when it reconnects
   reportAll(client, oomKills, () => {}).catch(() => {});
   while (!signal.aborted) {
@@ -231,8 +242,8 @@ async function watch(
       for await (const event of events) {
         if (event.missed) await reportAll(client, oomKills, onChange);
         if (event.action === "oom") oomKills.record(event.id, event.attributes, event.timeNanos);
-        if (event.type === "container") onChange(event.id);
-        else if (event.type === "network" && event.attributes.container) onChange(event.attributes.container);
+        if (event.type === "container") report(event.id);
+        else if (event.type === "network" && event.attributes.container) report(event.attributes.container);
       }
     } catch (error) {
       if (isCreelError(error, "engine_unresponsive")) onUnresponsive();
