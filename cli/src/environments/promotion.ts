@@ -1,5 +1,6 @@
 // Chooses each service's image for `creel up --from`.
 
+import type { Service } from "@creel/shared/api/services";
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
 import { isOpen } from "@creel/shared/canary-texts";
 import { invalid } from "@creel/shared/errors";
@@ -34,6 +35,33 @@ export interface PromotedImages {
   /** The services whose builds stand behind the `built` images. */
   builders: Set<string>;
   warnings: string[];
+}
+
+/**
+ * Leaves out the latest deployments if they are canaries that were rolled back, and the jobs that those have run: such a job keeps
+ * the canary's image. The rest is the earlier release.
+ */
+export function withoutUndoneCanaries(
+  history: Deployment[],
+  services: Service[],
+): { history: Deployment[]; services: Service[] } {
+  const [last, ...earlier] = history;
+  if (last?.State !== "failed" || last.Canary?.State !== "ended" || earlier.length === 0)
+    return { history, services };
+  const isLeftChanged = ({ Spec }: Service): boolean =>
+    last.Changes.some(({ Kind, Name }) => Kind === "service" && Name === Spec.Name) &&
+    last.Steps.some(
+      ({ Service, State }) => Service === Spec.Name && State !== "undone" && State !== "skipped",
+    );
+  const areJobs = services
+    .filter(isLeftChanged)
+    .every(({ Spec: { Mode } }) => Mode?.ReplicatedJob ?? Mode?.GlobalJob);
+  return areJobs
+    ? withoutUndoneCanaries(
+        earlier,
+        services.filter((each) => !isLeftChanged(each)),
+      )
+    : { history, services };
 }
 
 /**

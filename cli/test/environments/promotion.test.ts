@@ -2,7 +2,12 @@ import assert from "node:assert/strict";
 import type { Deployment } from "@creel/shared/api/stacks";
 import type { Model } from "../../src/compose/model.ts";
 import { buildDifferences } from "../../src/environments/build-differences.ts";
-import { checkOneRelease, chooseImages, type PromotedImages } from "../../src/environments/promotion.ts";
+import {
+  checkOneRelease,
+  chooseImages,
+  type PromotedImages,
+  withoutUndoneCanaries,
+} from "../../src/environments/promotion.ts";
 
 const RUNNING = {
   test_web: "test_web:latest@sha256:1",
@@ -72,6 +77,33 @@ describe("the source of a promotion", () => {
   it("must not have a service that a rollback has skipped", () => {
     assert.throws(() => check(completed, mixed), /has skipped test_web, .* creel up -e staging$/);
     check(mixed, completed);
+  });
+
+  it("is its earlier release after a canary was rolled back, without that canary's jobs", () => {
+    const services = [
+      { Spec: { Name: "web", Mode: { Replicated: {} } } },
+      { Spec: { Name: "migrate", Mode: { ReplicatedJob: {} } } },
+    ] as Parameters<typeof withoutUndoneCanaries>[1];
+    const after = (web: string, State = "ended") => {
+      const canary = {
+        Number: 2,
+        State: "failed",
+        Canary: { State },
+        Changes: ["migrate", "web"].map((Name) => ({ Kind: "service", Name })),
+        Steps: [
+          { Service: "migrate", State: "done" },
+          { Service: "web", State: web },
+        ],
+      };
+      const history = [canary, { Number: 1, State: "completed" }] as Parameters<
+        typeof withoutUndoneCanaries
+      >[0];
+      const left = withoutUndoneCanaries(history, services);
+      return [left.history[0]?.Number, ...left.services.map(({ Spec }) => Spec.Name)];
+    };
+    assert.deepEqual(after("undone"), [1, "web"]);
+    assert.deepEqual(after("failed"), [2, "web", "migrate"]);
+    assert.deepEqual(after("undone", "promoted"), [2, "web", "migrate"]);
   });
 
   it("must not have a canary", () => {

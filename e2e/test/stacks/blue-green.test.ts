@@ -88,6 +88,7 @@ describe("a blue-green deployment", () => {
     assert.match(await project.fails("stack", "promote", "--deployment=1"), /is deployment 2, not 1/);
     assert.partialDeepStrictEqual(await json("stack", "promote"), { Result: "deployed", Deployment: 2 });
     assert.match(await project.fails("stack", "promote"), /has no canary/);
+    assert.match(await project.ok("stack", "promote", "--deployment=2"), /already promoted/);
 
     await release("v3").ok(...UP, "100%");
     await serves("200 v3");
@@ -98,11 +99,17 @@ describe("a blue-green deployment", () => {
       await project.fails("stack", "run", "-f", "tool.yaml", "tool"),
       /replace the stack's canary/,
     );
-    const again = await project.ok(...UP, "50%");
+    assert.partialDeepStrictEqual(await json(...UP, "50%"), { Deployment: 3, Canary: { ServedPercent: 50 } });
+    const again = await release("v4").ok(...UP, "100%");
     assert.match(again, /^Updating service canary_web.*^Replacing the canary of deployment 3/ms);
     assert.doesNotMatch(again, /Nothing to change/);
-    await project.ok("stack", "rollback");
+    await serves("200 v4");
+    assert.match(
+      await project.ok("stack", "rollback"),
+      /Rolling back the canary of stack canary, deployment 4/,
+    );
     await serves("200 v2");
+    assert.match(await project.fails("stack", "promote", "--deployment=4"), /it was cancelled/);
 
     const audit = async () => (await project.run(["audit"])).stdout;
     await until("the audit log has the canary", async () =>

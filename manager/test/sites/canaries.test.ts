@@ -39,8 +39,8 @@ class Shop extends ProbedCluster {
     };
   }
 
-  async hold(): Promise<this> {
-    this.start([site("web", "web:2", host("www")), blog], { canaryPercent: 10 });
+  async hold(labels = {}): Promise<this> {
+    this.start([site("web", "web:2", host("www", labels)), blog], { canaryPercent: 10 });
     await this.probeUntil(() => isHolding(this.last));
     await this.probeFor(1000);
     return this;
@@ -74,6 +74,24 @@ describe("the proxies' table during a canary", () => {
     assert.deepEqual([...shop.seen], ["web:1", "web:1, web:2 for 10%", "web:2"]);
     for (const gone of [shop.backends("web").canary, shop.backends("blog").canary, shop.route("sale")])
       assert.equal(gone, undefined);
+  });
+
+  it("keeps the old version's rules until the promotion, with the added protections", async () => {
+    const shop = await new Shop().hold({
+      "creel.http.redirects": "^/(.*) /new/$1 302",
+      "creel.http.allow": "10.0.0.0/8",
+      "creel.http.outlet.hosts": "outlet.shop.internal",
+      "creel.http.outlet.redirect": "https://www.shop.internal",
+    });
+    const changes = () => [shop.route("www")?.rules?.redirects.length ?? 0, shop.route("outlet")?.redirect];
+    assert.deepEqual([changes(), shop.route("www")?.allow], [[0, undefined], ["10.0.0.0/8"]]);
+    assert.deepEqual(
+      shop.last.canary?.waiting.map(({ name }) => name),
+      ["outlet", "sale", "www"].map((name) => `route ${name}.shop.internal/`),
+    );
+    shop.request("promoteCanary", { stack: "s", author: "ann", number: 0 });
+    assert.equal((await shop.finish()).state, "completed");
+    assert.deepEqual(changes(), [1, "https://www.shop.internal"]);
   });
 
   it("never gives a canary that is rolled back to the other visitors", async () => {

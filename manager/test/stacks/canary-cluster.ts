@@ -42,8 +42,8 @@ export class CanaryCluster extends ProbedCluster {
   promote(percent?: number, number = 0): void {
     this.request("promoteCanary", { stack: "s", author: "ann", number, percent });
   }
-  scale(replicas: number): void {
-    const { id, meta, spec } = this.web;
+  scale(replicas: number, key = "web"): void {
+    const { id, meta, spec } = this.view.serviceByName(`s_${key}`)!;
     this.request("updateService", { id, version: meta?.version, spec: withReplicas(spec, replicas) });
   }
   /** Records who serves the routes, after every change of the store. */

@@ -230,11 +230,6 @@ describe("a canary", () => {
     assert.deepEqual([(await sim.deploy(undefined)).rollbackTo, sim.versions], [1, "4 web:1"]);
   });
 
-  it("is kept by a request for the same canary", async () => {
-    const sim = await holding();
-    assert.equal(sim.start(shop(2), { canaryPercent: 10 }).id, "s/2");
-  });
-
   it("gives the next deployment no data to lose", async () => {
     const sim = new CanaryCluster(shop(1));
     await sim.hold(

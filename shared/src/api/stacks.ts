@@ -290,7 +290,7 @@ export interface Deployment {
 /** The response to a deployment or rollback. */
 export interface DeployResponse {
   Deployment: Deployment;
-  /** False if the request matched the latest deployment, which is returned instead of a new one. */
+  /** False if the request matched the latest deployment or has rolled back its canary. That one is returned instead of a new one. */
   New: boolean;
   /** The number of the deployment whose canary this one replaces. The changes are then complete only once it has started. */
   Replaces?: number;

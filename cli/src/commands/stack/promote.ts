@@ -57,7 +57,15 @@ async function promoteCanary(
     body: { Percent: o.to, Number: o.deployment, Author: author() },
   });
   o.outcome.deployment = deployment;
-  const visitors = o.to === undefined ? "all visitors" : `${o.to}% of the visitors`;
+  if (deployment.State === "completed") {
+    o.outcome.isUnchanged = true;
+    context.print(`Deployment ${deployment.Number} of stack ${name} is already promoted and complete`);
+    return;
+  }
+  const visitors =
+    o.to === undefined || deployment.Canary?.State === "promoted"
+      ? "all visitors"
+      : `${o.to}% of the visitors`;
   context.print(`Promoting deployment ${deployment.Number} of stack ${name} to ${visitors}`);
   await followDeployment(context, deployment, o);
   const error = o.outcome.deployment.Canary?.ShareError;

@@ -12,7 +12,7 @@ import { author } from "./author.ts";
 import { changeLine } from "./changes.ts";
 import { showRollback } from "./dry-run.ts";
 import { type FileOptions, projectOptions } from "./files.ts";
-import { followDeployment } from "./follow.ts";
+import { followCancellation, followDeployment } from "./follow.ts";
 import { STACK_HELP, stackAndNumber } from "./history.ts";
 import { acceptLossOption, type LossOptions } from "./losses.ts";
 import { probationOption } from "./probation-option.ts";
@@ -119,6 +119,13 @@ async function rollBack(
     Probation: o.probation,
     Author: author(),
   });
+  if (!New && Deployment.Cancelled) {
+    // no deployment is made: the earlier one has run all the time
+    o.outcome.isUnchanged = true;
+    context.print(`Rolling back the canary of stack ${name}, deployment ${Deployment.Number}`);
+    for (const warning of Warnings) context.warn(warning);
+    return await followCancellation(context, Deployment, o);
+  }
   o.outcome.deployment = Deployment;
   o.outcome.rollback = Rollback;
   o.outcome.isUnchanged = !New && Deployment.State === "completed";

@@ -9,7 +9,7 @@ import { DASHBOARDS, dashboardOf } from "@creel/shared/kinds/dashboard";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, policyOf } from "@creel/shared/policy";
-import { updatePlanOf } from "../../state/feature-state/mod.ts";
+import { hasTwoVersions } from "../../state/feature-state/mod.ts";
 import { type ChangeSet, changesOf, hasChangesOf, perView, type StoreView } from "../../state/store/mod.ts";
 import { dashboardService, isDashboard } from "./dashboard-route.ts";
 
@@ -20,7 +20,7 @@ export const HTTPS_PORT = 443;
 export interface Claim {
   route: LabelledRoute;
   service: Service;
-  /** Set if only the old version beside a canary has the route: that version's spec. */
+  /** Set if the route is that of the old version beside a canary: that version's spec. */
   oldSpec?: ServiceSpec;
 }
 
@@ -43,22 +43,28 @@ export const claimsOf = perView((view): Claims => {
   const dashboard = dashboardOf(view);
   if (dashboard) services.unshift(dashboardService(dashboard));
   for (const service of services) {
-    for (const route of policyOf(service.spec).routes) {
-      const isReserved = route.host === dashboard?.host && !isDashboard(service);
-      if (isReserved || served.has(route.id)) shadowed.push({ route, service });
-      else served.set(route.id, { route, service });
+    for (const claim of claimsBy(view, service)) {
+      const isReserved = claim.route.host === dashboard?.host && !isDashboard(service);
+      if (isReserved || served.has(claim.route.id)) shadowed.push(claim);
+      else served.set(claim.route.id, claim);
     }
-  }
-  // a canary must not take a redirect from the old version's visitors; other changes of routes wait for the promotion
-  for (const { id, plan } of view.list(ROLLOUTS)) {
-    const service = plan.canary && view.service(id);
-    if (!service || !updatePlanOf(view, service).canary) continue;
-    for (const route of policyOf(service.previousSpec).routes)
-      if (!served.has(route.id) && route.host !== dashboard?.host)
-        served.set(route.id, { route, service, oldSpec: service.previousSpec });
   }
   return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
 });
+
+/**
+ * Until a canary is promoted, both versions have the old one's routes, to which the deployment has added its protections. Only the
+ * port is the new version's: the proxies get the old one with each old task.
+ */
+function claimsBy(view: StoreView, service: Service): Claim[] {
+  const { routes } = policyOf(service.spec);
+  const oldSpec = hasTwoVersions(view, service) ? service.previousSpec : undefined;
+  if (!oldSpec) return routes.map((route) => ({ route, service }));
+  return policyOf(oldSpec).routes.map((route) => {
+    const { port } = routes.find(({ id }) => id === route.id) ?? route;
+    return { route: port === route.port ? route : { ...route, port }, service, oldSpec };
+  });
+}
 
 /** The routes that get requests. */
 export const servedClaims = (view: StoreView): Claim[] => [...claimsOf(view).served.values()];

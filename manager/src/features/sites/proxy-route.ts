@@ -19,15 +19,15 @@ const NOBODY = ["255.255.255.255/32"];
 
 /** Undefined for a route that only forwards requests. */
 export function rulesOf(view: StoreView, claim: Claim): ProxyRules | undefined {
-  const { route, service } = claim;
+  const { route, service, oldSpec } = claim;
   if (isDashboard(service)) return dashboardRules(view, route.allow);
   const maintenance = maintenanceOf(view, claim);
   const hostMaintenances = hostMaintenancesOf(view, claim);
   if (!route.rules && !maintenance && Object.keys(hostMaintenances).length === 0) return undefined;
   return ProxyRules.fromPartial({
     ...route.rules,
-    forwardAuth: callOf(view, service.spec, route.rules?.forwardAuth),
-    errorPage: callOf(view, service.spec, route.rules?.errorPage),
+    forwardAuth: callOf(view, oldSpec ?? service.spec, route.rules?.forwardAuth),
+    errorPage: callOf(view, oldSpec ?? service.spec, route.rules?.errorPage),
     allow: route.allow,
     maintenance: maintenance && { allow: maintenance.allow },
     hostMaintenances,

@@ -32,8 +32,8 @@ import { checkNotBeingRemoved } from "../removals/requests.ts";
 import { checkStackCallees } from "../sites/checks.ts";
 import { checkObjectOwners } from "../users/checks.ts";
 import { completeRecord } from "./applied-content.ts";
-import { checkPercent } from "./canary/promote.ts";
-import { cancel } from "./cancel.ts";
+import { checkPercent, promoteCanary } from "./canary/promote.ts";
+import { cancel, cancelDeployments } from "./cancel.ts";
 import { diffDeployment, valuesOf } from "./changes.ts";
 import { preemptsQueue, waitOf } from "./deployments/queue.ts";
 import { unchangedLocked } from "./locked.ts";
@@ -56,8 +56,9 @@ type Scope = { content: StackContent; values: StackValue[] } & Pick<
   "untouched" | "remove" | "rollbackTo" | "partial" | "acceptLosses" | "changedValues" | "avoidedLosses"
 >;
 
-/** Validates and queues a deployment. Returns the last deployment instead if it is equivalent. */
-export function deploy(request: Deploy, { view, checks, random }: RequestContext): Proposal {
+/** Validates and queues a deployment. Returns the last deployment instead if it is equivalent, or is a canary that is rolled back. */
+export function deploy(request: Deploy, context: RequestContext): Proposal {
+  const { view, checks, random } = context;
   const { stack, author, timeout, probation, immediate, canaryPercent: percent } = request;
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   if (percent !== undefined) checkPercent(percent);
@@ -68,6 +69,12 @@ export function deploy(request: Deploy, { view, checks, random }: RequestContext
   checkNotOutdated(view, request);
   if (!request.resetEnvironment) checkTarget(view, stack, request.target);
   const history = deploymentsOf(view, stack);
+  const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
+  const [first] = open;
+  if (first && open.length === 1 && openCanary(first) && isPlainRollback(request)) {
+    const cancellation = { stack, number: first.number, author, killJobs: false };
+    return { ...cancelDeployments(cancellation, context), id: first.id };
+  }
   const {
     content: wanted,
     values: given,
@@ -140,15 +147,20 @@ export function deploy(request: Deploy, { view, checks, random }: RequestContext
     last !== undefined &&
     !(request.onlyListsLosses && scope.changedValues.length + scope.avoidedLosses.length > 0) &&
     !losses.losses.some(({ kind }) => kind === "project") &&
-    openCanary(last)?.percent === percent &&
+    (openCanary(last) === undefined) === (percent === undefined) &&
     last.skippedServices.every((name) => deployment.skippedServices.includes(name)) &&
     areEquivalent(contentOf(view, last.content), content);
-  const open = history.filter((each) => !hasEnded(each) && !each.cancellation);
   if (isSame && open.includes(last) && request.recreate.length === 0) {
     const isAsUrgent = !isFirst || (preemptsQueue(last) && last.immediate === immediate);
     const hasSameScope = isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove]);
     const isOverridden = content.services.some((each) => isChangedManually(view, last, nameOf(each)));
-    if (isAsUrgent && hasSameScope && !isOverridden) return { actions: [], id: last.id, warnings };
+    if (isAsUrgent && hasSameScope && !isOverridden) {
+      if (openCanary(last)?.percent === percent) return { actions: [], id: last.id, warnings };
+      warnings.push(
+        `The canary of deployment ${last.number} has this release: changing its share to ${percent}%`,
+      );
+      return { ...promoteCanary({ stack, author, number: last.number, percent }, context), warnings };
+    }
   }
   if (isSame && last.state === "completed" && changes.length === 0) {
     const renewed = [
@@ -180,6 +192,11 @@ export function deploy(request: Deploy, { view, checks, random }: RequestContext
     DEPLOYMENTS.put({ ...deployment, changes, steps, wait }, ABSENT),
   ];
   return { actions: [write(writes)], id: deployment.id, warnings };
+}
+
+/** A rollback without a target or a choice. During a canary, the old release still runs, so nothing has to be deployed. */
+function isPlainRollback({ content, rollbackTo, rollbackValues, acceptLosses }: Deploy): boolean {
+  return !content && rollbackTo === 0 && !rollbackValues && acceptLosses.length === 0;
 }
 
 /** Uploads a value ahead of the deployment that uses it. */

@@ -34,7 +34,7 @@ export function withoutEndedCanary(round: Round): Round {
   for (const name of namesIn(round.before)) {
     const service = services.get(name);
     if (!service?.PreviousSpec) continue;
-    // the routes of a canary, with their protections, apply to both versions
+    // the protections of a canary apply to both versions
     const Spec = { ...service.Spec, TaskTemplate: service.PreviousSpec.TaskTemplate };
     const [running = [], serving = []] = [service.running, service.serving].map((all) =>
       all.filter(({ image }) => image === oldTagOf(service)),

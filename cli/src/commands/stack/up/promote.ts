@@ -10,7 +10,12 @@ import type { Context } from "../../../context.ts";
 import { buildDifferences } from "../../../environments/build-differences.ts";
 import { environmentNamed } from "../../../environments/file.ts";
 import { loadEnvironment } from "../../../environments/load.ts";
-import { checkOneRelease, chooseImages, type Promotion } from "../../../environments/promotion.ts";
+import {
+  checkOneRelease,
+  chooseImages,
+  type Promotion,
+  withoutUndoneCanaries,
+} from "../../../environments/promotion.ts";
 import { ENVIRONMENTS_FILE } from "../../../project-files.ts";
 import type { StackEnvironment } from "../../../stack-environment.ts";
 import { contextOf } from "../environment.ts";
@@ -120,10 +125,12 @@ async function settledState({
   environment: { name, stack },
 }: Side): Promise<{ services: Service[]; commit: Commit | undefined }> {
   const deployments = () => client.call("GET /creel/deployments", { query: { stack } });
-  const [before] = await deployments();
-  const services = await findServices(client, stack, []);
-  const history = await deployments();
-  if (services.length === 0) throw invalid(`${name} is not deployed: run creel up -e ${name} first`);
+  const earlier = await deployments();
+  const all = await findServices(client, stack, []);
+  const { history, services } = withoutUndoneCanaries(await deployments(), all);
+  // a canary that ended while the services were read may have been among them
+  const [before] = withoutUndoneCanaries(earlier, all).history;
+  if (all.length === 0) throw invalid(`${name} is not deployed: run creel up -e ${name} first`);
   checkOneRelease(name, history, before);
   const unsettled = services.find(({ UpdateStatus }) =>
     /^(updating|rollback_started)$|paused$/.test(UpdateStatus?.State ?? ""),

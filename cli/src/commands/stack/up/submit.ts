@@ -1,6 +1,6 @@
 import type { Service } from "@creel/shared/api/services";
 import type { DeployBody, Deployment, DeployResponse, StackChange } from "@creel/shared/api/stacks";
-import { invalid } from "@creel/shared/errors";
+import { conflict, invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { lossLines, refuseLosses } from "@creel/shared/losses";
 import type { DeployedService } from "../../../compose/convert/deployment.ts";
@@ -112,8 +112,9 @@ async function deploy(
   const isDeferred = New && (Deployment.Canary !== undefined || Replaces !== undefined);
   if (!isDeferred) printChanges({ ...Deployment, Changes: changes });
   warnOfIgnored(context, body, response);
+  const isNewShare = !New && Deployment.Canary?.State === "starting";
   // A queued deployment's changes are not known until it starts.
-  if (changes.length === 0 && !Deployment.Behind && !isDeferred) {
+  if (changes.length === 0 && !Deployment.Behind && !isDeferred && !isNewShare) {
     if (prepared.withheld.length > 0 && (New || Deployment.State === "completed"))
       throw invalid(
         `nothing was deployed, and stack ${name} may run an outdated ${prepared.withheld.join(", ")}: to update, add --pull always; to keep it, add --pull missing or set pull_policy: missing`,
@@ -132,9 +133,11 @@ async function deploy(
     await followDeployment(
       context,
       New ? Deployment : { ...Deployment, Warnings: [] },
-      o,
+      { ...o, outcome },
       isDeferred ? printChanges : undefined,
     );
+  const shareError = outcome.deployment?.Canary?.ShareError;
+  if (isNewShare && shareError) throw conflict(shareError);
   const checkServices = async (): Promise<void> => {
     const state = earlyState ?? (await readStackState(client, name));
     const ids = unreadyServiceIds(context, state.services, prepared);

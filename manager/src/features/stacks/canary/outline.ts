@@ -52,6 +52,9 @@ export function outlineCanary(
         `the canary of ${name} depends on ${needed}, whose change would wait for the promotion because it ${waiting.get(needed)}: deploy ${needed} first, or deploy without --canary`,
       );
   }
+  for (const [name, spec] of sharing)
+    for (const id of changedRoutes(view.serviceByName(name)?.spec, spec))
+      waiting.set(`route ${id}`, "changes, and only added protections apply at once");
   return {
     ...canary,
     services: [...sharing].map(([name, spec]) => {
@@ -99,6 +102,15 @@ function reasonToWait(
 /** The parts of routes that the old version depends on. The proxies know each version's port, but only one set of routes. */
 function routeShapes(spec: ServiceSpec): Set<string> {
   return new Set(servedRoutes(spec).map(({ id, stripPath, h2c, tls }) => `${id} ${stripPath} ${h2c} ${tls}`));
+}
+
+/** The ids of the routes that are added or removed, or differ in more than their port. */
+function changedRoutes(current: ServiceSpec | undefined, next: ServiceSpec): string[] {
+  const routesOf = (spec: ServiceSpec | undefined) =>
+    new Map(policyOf(spec).routes.map((route) => [route.id, { ...route, port: 0 }]));
+  const [before, after] = [routesOf(current), routesOf(next)];
+  const ids = new Set([...before.keys(), ...after.keys()]);
+  return [...ids].filter((id) => !isDeepStrictEqual(before.get(id), after.get(id))).sort();
 }
 
 function publishedPorts({ endpoint }: ServiceSpec): Set<string> {

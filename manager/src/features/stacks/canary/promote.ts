@@ -10,10 +10,10 @@ import type { Proposal, RequestContext } from "../../../control/proposal.ts";
 import { terminationCause } from "../../../diagnostics/causes/cause.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { hasTwoVersions } from "../../../state/feature-state/mod.ts";
-import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
+import { replicasIn, withKeptReplicas } from "../../../state/feature-state/scaling-rule.ts";
 import { hasFailed, type StoreView } from "../../../state/store/mod.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
-import { untilPromotion } from "../rollout/canary.ts";
+import { specBeforeWaiting, untilPromotion, withScalingSinceCanary } from "../rollout/canary.ts";
 
 export function checkPercent(percent: number): void {
   if (!(percent >= 0 && percent <= 100)) throw invalid("a canary's share must be between 0% and 100%");
@@ -24,7 +24,10 @@ export function promoteCanary(
   { stack, author, number, percent }: PromoteCanary,
   { view, clock }: RequestContext,
 ): Proposal {
-  const deployment = deploymentsOf(view, stack).find(openCanary);
+  const history = deploymentsOf(view, stack);
+  const named = history.find((each) => each.number === number);
+  if (named?.canary && !openCanary(named)) return repeatPromotion(named, history);
+  const deployment = history.find(openCanary);
   if (!deployment?.canary) throw conflict(`stack ${stack} has no canary: see creel stack history ${stack}`);
   if (number > 0 && number !== deployment.number)
     throw conflict(`the canary of stack ${stack} is deployment ${deployment.number}, not ${number}`);
@@ -63,12 +66,40 @@ export function promoteCanary(
     return service ? [...restartUpdate(service, now), ...scaleToRelease(view, deployment, service)] : [];
   });
   const canary = { ...deployment.canary, promotedAt: now, promotedBy: author, shareError: undefined };
-  const warnings = [...deployment.warnings, ...crashWarnings(view, deployment)];
+  const warnings = [
+    ...deployment.warnings,
+    ...crashWarnings(view, deployment),
+    ...scalingWarnings(view, deployment),
+  ];
   return {
     actions: [store({ canary, steps, warnings, probationUntil: 0 }), ...updates],
     id: deployment.id,
     warnings: [],
   };
+}
+
+/** A promotion can be retried: it changes nothing, and fails only if the release has not stayed. */
+function repeatPromotion(deployment: Deployment, history: Deployment[]): Proposal {
+  const { id, stack, number, error, cancellation } = deployment;
+  const rollback = history.find(
+    (each) => each.number > number && each.rollbackTo > 0 && each.rollbackTo < number,
+  );
+  const cause = error || cancellation || (rollback && `it was rolled back by deployment ${rollback.number}`);
+  if (cause) throw conflict(`deployment ${number} of stack ${stack} cannot be promoted: ${cause}`);
+  return { actions: [], id, warnings: [] };
+}
+
+/** Names the waiting services whose manual scaling the release overwrites. */
+function scalingWarnings(view: StoreView, deployment: Deployment): string[] {
+  return contentOf(view, deployment.content).services.flatMap(({ spec }) => {
+    const current = view.serviceByName(spec.name)?.spec;
+    const before = specBeforeWaiting(view, deployment, spec.name);
+    if (!current || !before || replicasIn(current) === replicasIn(before)) return [];
+    const replicas = replicasIn(withKeptReplicas(withScalingSinceCanary(view, deployment, spec), current));
+    return replicas === replicasIn(current)
+      ? []
+      : `WARNING: ${spec.name} was scaled to ${replicasIn(current)} during the canary, but the release changes its replicas to ${replicas}`;
+  });
 }
 
 /** After a promotion, a service's `failure_action` could keep the version that has failed. */

@@ -13,7 +13,7 @@ import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { isJob } from "../../../state/store/mod.ts";
 import { CHANGED_MANUALLY, isChangedManually } from "../manual-changes.ts";
 import { beginForUpdate, beginRollout, rolloutIn } from "../rollout/begin.ts";
-import { followShare, untilPromotion } from "../rollout/canary.ts";
+import { followShare, untilPromotion, withScalingSinceCanary } from "../rollout/canary.ts";
 import { conditionsOf, isUnplaced, meetsDependency } from "../rollout/conditions.ts";
 import { type Conditions, isPhase, type Transition, transition } from "../rollout/machine.ts";
 import { noteOf } from "../rollout/notes.ts";
@@ -184,7 +184,8 @@ export function targetFor(round: Round, step: DeploymentStep): Target {
   const current = round.view.serviceByName(step.service);
   const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
   const wanted = untilPromotion(round.deployment, serviceIn(round, step.service).spec);
-  return targetOf(round.view, wanted, current, undefined, forceUpdate);
+  const scaled = withScalingSinceCanary(round.view, round.deployment, wanted);
+  return targetOf(round.view, scaled, current, undefined, forceUpdate);
 }
 
 function apply(round: Round, step: DeploymentStep): void {

@@ -3,11 +3,18 @@ import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { CanaryPlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { replicasForShare } from "@creel/shared/kinds/canary";
+import { contentOf } from "@creel/shared/kinds/deployment";
 import { slotFailure } from "../../../diagnostics/causes/replicas.ts";
 import { stuckText } from "../../../diagnostics/causes/verdict.ts";
 import { exitedOnItsOwn, hasExitedForGood } from "../../../orchestration/loops/restart-policy.ts";
 import { replicasIn, withReplicas } from "../../../state/feature-state/scaling-rule.ts";
-import { hasFailed, isWanted, type TaskRecord } from "../../../state/store/mod.ts";
+import {
+  hasFailed,
+  isReplicated,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../../state/store/mod.ts";
 import type { Round } from "../round.ts";
 import { isRecovering } from "../unrelated-failures.ts";
 import type { Conditions } from "./machine.ts";
@@ -17,6 +24,29 @@ import type { Observation } from "./observation.ts";
 export function untilPromotion({ canary }: Deployment, spec: ServiceSpec): ServiceSpec {
   const kept = canary?.services.find(({ name }) => name === spec.name)?.keptReplicas;
   return kept && canary?.promotedAt === 0 ? withReplicas(spec, kept) : spec;
+}
+
+/** The spec that a service had when the canary began; undefined unless its update waits, or has waited, for the promotion. */
+export function specBeforeWaiting(
+  view: StoreView,
+  { canary, before }: Deployment,
+  name: string,
+): ServiceSpec | undefined {
+  if (!before || !canary?.waiting.some((each) => each.name === name)) return undefined;
+  return contentOf(view, before).services.find(({ spec }) => spec.name === name)?.spec;
+}
+
+/** A service that has waited for the promotion keeps its present number of replicas, unless the release changes that number. */
+export function withScalingSinceCanary(
+  view: StoreView,
+  deployment: Deployment,
+  spec: ServiceSpec,
+): ServiceSpec {
+  const before = specBeforeWaiting(view, deployment, spec.name);
+  const current = before && replicasIn(before) === replicasIn(spec) && view.serviceByName(spec.name);
+  return current && spec.mode?.$case === "replicated" && isReplicated(current)
+    ? withReplicas(spec, replicasIn(current.spec))
+    : spec;
 }
 
 const wantedReplicas = ({ round, service }: Observation): number =>
