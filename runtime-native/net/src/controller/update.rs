@@ -1,7 +1,7 @@
 //! Applies updates of a network's peers and load balancers.
 
 use crate::controller::Controller;
-use crate::kernel::conntrack::UdpFlows;
+use crate::kernel::conntrack::{UdpFlows, may_have_udp_flows};
 use crate::networks::balancing::withdrawn_from_udp;
 use crate::networks::network::{Devices, Network, NetworkRecord};
 use crate::tables::ingress_balancer::IngressTargets;
@@ -13,7 +13,7 @@ use crate::types::model::{Endpoint, Protocol};
 use crate::types::update::Update;
 use crate::types::visitor::Path;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 impl Controller {
     /// Returns the flows to former backends, which the caller flushes without the lock.
@@ -26,7 +26,7 @@ impl Controller {
         {
             self.route_ingress();
         }
-        let flows = self.withdrawn_udp_flows(id, &update);
+        let (flows, translating) = self.withdrawn_udp_flows(id, &update);
         // Peers matter to names only where their nodes are silent.
         let changes_names = update.full
             || !update.set.is_empty()
@@ -45,13 +45,12 @@ impl Controller {
             self.update_ingress_sandboxes(id)?;
         }
         self.forget_unanswered(id, opened);
-        self.conntrack
-            .flush_udp(flows.namespaces.clone(), flows.backends.clone());
+        self.conntrack.flush_udp(flows.namespaces, flows.backends.clone());
         if changes_names {
             self.update_dns_names(id);
         }
         self.save_network(id)?;
-        Ok(flows)
+        Ok(self.urgent_udp_flows(id, flows.backends, &translating))
     }
 
     /// Changes these virtual addresses in the network's table and in the sandboxes that translate them. A sandbox does so before
@@ -166,8 +165,9 @@ impl Controller {
             .flush_unanswered(namespaces.cloned().collect(), Vec::new(), opened.vips);
     }
 
-    /// A UDP flow has no end, so it would stay with a former backend for as long as that runs.
-    fn withdrawn_udp_flows(&self, id: &str, update: &Update) -> UdpFlows {
+    /// A UDP flow has no end, so it would stay with a former backend for as long as that runs. Also returns the sandboxes that have
+    /// translated new flows to such a backend until now.
+    fn withdrawn_udp_flows(&self, id: &str, update: &Update) -> (UdpFlows, Vec<String>) {
         let NetworkRecord { spec, balancers, .. } = &self.networks[id].record;
         let (mut flows, mut changed) = (UdpFlows::default(), Vec::new());
         for new in &update.set {
@@ -185,34 +185,50 @@ impl Controller {
             changed.push(old);
         }
         if flows.backends.is_empty() {
-            return flows;
+            return (flows, Vec::new());
         }
         let Devices::Overlay(overlay) = &self.networks[id].devices else {
-            return flows;
+            return (UdpFlows::default(), Vec::new());
         };
         if spec.is_ingress() {
-            (flows.namespaces, flows.translating) = (vec![self.netns.clone()], 1);
-            return flows;
+            flows.namespaces.push(self.netns.clone());
+            return (flows, Vec::new());
         }
-        // Those that translate the virtual address come first: the network's namespace, and the sandboxes of its backends.
-        let is_backend = |address: Ipv4Addr| changed.iter().any(|old| old.has_backend(address));
-        let sandboxes = self
-            .sandboxes
-            .values()
-            .filter_map(|s| Some((s, s.endpoint(id)?.address)));
-        let (backends, others): (Vec<_>, Vec<_>) = sandboxes.partition(|(_, address)| is_backend(*address));
-        flows.translating = 1
-            + backends.len()
-            + if overlay.shares_balancer() {
-                0
-            } else {
-                others.len()
-            };
         flows.namespaces.push(overlay.netns.clone());
-        flows
-            .namespaces
-            .extend(backends.iter().chain(&others).map(|(s, _)| s.netns.clone()));
-        flows
+        let mut translating = Vec::new();
+        for (name, sandbox) in &self.sandboxes {
+            let Some(own) = sandbox.endpoint(id) else { continue };
+            flows.namespaces.push(sandbox.netns.clone());
+            if !overlay.shares_balancer() || changed.iter().any(|old| old.has_backend(own.address)) {
+                translating.push(name.clone());
+            }
+        }
+        (flows, translating)
+    }
+
+    /// The flows that must move before the update is answered: those of the network's namespace and of these sandboxes. Call after
+    /// the rules have changed, so that no flow to these backends begins later.
+    fn urgent_udp_flows(&mut self, id: &str, backends: Vec<IpAddr>, sandboxes: &[String]) -> UdpFlows {
+        let network = self.networks.get_mut(id).filter(|_| !backends.is_empty());
+        let Some(network) = network else {
+            return UdpFlows::default();
+        };
+        let mut namespaces = Vec::new();
+        if network.record.spec.is_ingress() {
+            namespaces.push(self.netns.clone());
+        } else if let Devices::Overlay(overlay) = &mut network.devices
+            && may_have_udp_flows(&mut overlay.nft)
+        {
+            namespaces.push(overlay.netns.clone());
+        }
+        for name in sandboxes {
+            if let Some(sandbox) = self.sandboxes.get_mut(name)
+                && may_have_udp_flows(&mut sandbox.table.nft)
+            {
+                namespaces.push(sandbox.netns.clone());
+            }
+        }
+        UdpFlows { backends, namespaces }
     }
 
     fn apply_peers(&mut self, id: &str, update: &Update) -> Result<()> {

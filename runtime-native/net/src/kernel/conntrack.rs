@@ -58,8 +58,6 @@ pub(crate) struct UdpFlows {
     pub(crate) backends: Vec<IpAddr>,
     /// Those that may track such flows.
     pub(crate) namespaces: Vec<Netns>,
-    /// So many of them, from the first on, have translated new flows until now.
-    pub(crate) translating: usize,
 }
 
 impl UdpFlows {
@@ -71,7 +69,7 @@ impl UdpFlows {
         };
         let families: BTreeSet<_> = self.backends.into_iter().map(Family::of).collect();
         let started = Instant::now();
-        let urgent = self.namespaces.iter().take(self.translating);
+        let urgent = self.namespaces.iter();
         for netns in urgent.take_while(|_| started.elapsed() < URGENT_LIMIT) {
             for family in &families {
                 if let Err(error) = flush(netns, udp_dump(*family), &obsolete, &mut HashSet::new()) {
@@ -80,6 +78,12 @@ impl UdpFlows {
             }
         }
     }
+}
+
+/// Whether the socket's namespace may track UDP flows to virtual addresses. Ask through a socket that stays open: closing one waits
+/// until the kernel has freed the rules that were just replaced.
+pub(crate) fn may_have_udp_flows(nft: &mut Nft) -> bool {
+    !matches!(entry_count(nft.socket()), Ok(Some(0))) && !is_unused(nft, TRANSLATED_UDP)
 }
 
 /// The kernel leaves out the other protocols, which may have far more entries.
