@@ -7,7 +7,7 @@ use crate::kernel::nft::{
 use crate::types::address::{Family, Prefix, octets};
 use crate::types::error::{Kind, Result};
 use crate::types::model::OverlaySpec;
-use std::collections::BTreeSet;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 const CHAIN: &str = "from-containers";
@@ -54,7 +54,58 @@ const HARDWARE: Sets = Sets {
     address: &[Field::Raw(rules::SENDER)],
 };
 
-type Entries = BTreeSet<(&'static str, Vec<u8>)>;
+/// A set, and a key in it.
+type Entry = (&'static str, Vec<u8>);
+/// An interface, or none for the gateways, with its addresses.
+type Owner = (Option<String>, Vec<IpAddr>);
+
+/// The content of the sets. An update computes only the entries of owners that have changed.
+#[derive(Default)]
+struct Entries {
+    owners: HashSet<Owner>,
+    /// How often the owners need each entry.
+    counts: HashMap<Entry, usize>,
+}
+
+impl Entries {
+    /// Replaces the owners, and returns the entries to delete and those to add.
+    fn replace(&mut self, owners: HashSet<Owner>, sets: &[Sets]) -> (Vec<Entry>, Vec<Entry>) {
+        let (mut deleted, mut added) = (Vec::new(), Vec::new());
+        // New owners come first, so that an entry that passes from one owner to another stays.
+        for entry in owners.difference(&self.owners).flat_map(|o| entries_of(o, sets)) {
+            let count = self.counts.entry(entry.clone()).or_default();
+            *count += 1;
+            if *count == 1 {
+                added.push(entry);
+            }
+        }
+        for entry in self.owners.difference(&owners).flat_map(|o| entries_of(o, sets)) {
+            let count = self.counts.get_mut(&entry).expect("was counted with its owner");
+            *count -= 1;
+            if *count == 0 {
+                self.counts.remove(&entry);
+                deleted.push(entry);
+            }
+        }
+        self.owners = owners;
+        (deleted, added)
+    }
+}
+
+fn entries_of((name, addresses): &Owner, all: &[Sets]) -> Vec<Entry> {
+    let port = name.as_deref().map(rules::interface_key);
+    let mut entries = Vec::new();
+    for &address in addresses {
+        for sets in all.iter().filter(|sets| sets.family == Family::of(address)) {
+            entries.push((sets.owned, octets(address)));
+            if let Some(port) = &port {
+                entries.push((sets.owners, [&port[..], &octets(address)].concat()));
+            }
+        }
+    }
+    entries.extend(port.map(|port| (PORTS, port)));
+    entries
+}
 
 /// The table of the node's bridges, or of an overlay's bridge.
 #[derive(Default)]
@@ -87,30 +138,20 @@ impl SpoofGuard {
         if self.unsupported {
             return Ok(());
         }
-        let all = self.sets();
-        let sets_for = |address| all.iter().filter(move |sets| sets.family == Family::of(address));
-        let owned = |address| sets_for(address).map(move |sets| (sets.owned, octets(address)));
-        let mut wanted: Entries = gateways.into_iter().flat_map(owned).collect();
-        for (name, addresses) in ports {
-            let port = rules::interface_key(&name);
-            for address in addresses {
-                wanted.extend(owned(address));
-                let key = [&port[..], &octets(address)].concat();
-                wanted.extend(sets_for(address).map(|sets| (sets.owners, key.clone())));
-            }
-            wanted.insert((PORTS, port));
-        }
+        let ports = ports.into_iter().map(|(name, addresses)| (Some(name), addresses));
+        let owners = ports.chain([(None, gateways)]).collect();
         let mut batch = Batch::of(BRIDGE, TABLE);
         let is_new = self.entries.is_none();
         if is_new {
             self.write_rules(&mut batch);
         }
-        let known = self.entries.take().unwrap_or_default();
-        for (set, key) in known.difference(&wanted) {
-            batch.delete(set, &[Element::member(key.clone())]);
+        let mut entries = self.entries.take().unwrap_or_default();
+        let (deleted, added) = entries.replace(owners, &self.sets());
+        for (set, key) in deleted {
+            batch.delete(set, &[Element::member(key)]);
         }
-        for (set, key) in wanted.difference(&known) {
-            batch.add(set, &[Element::member(key.clone())]);
+        for (set, key) in added {
+            batch.add(set, &[Element::member(key)]);
         }
         match nft.commit(batch, "write the rules of the node's bridges") {
             Err(error) if error.kind == Kind::Unsupported => {
@@ -126,7 +167,7 @@ impl SpoofGuard {
                 if is_new {
                     self.handle = nft.table_handle(BRIDGE, TABLE)?;
                 }
-                self.entries = Some(wanted);
+                self.entries = Some(entries);
                 Ok(())
             }
         }
@@ -216,5 +257,27 @@ impl SpoofGuard {
                 batch.rule(CHAIN, [&kind[..], &is_owned, &refusal].concat());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_stays_owned_until_its_last_owner_is_gone() {
+        let address = IpAddr::from([10, 0, 0, 2]);
+        let mut entries = Entries::default();
+        let mut changed_sets = |names: &[&str]| {
+            let owners = names.iter().map(|name| (Some((*name).to_owned()), vec![address]));
+            let (deleted, added) = entries.replace(owners.collect(), &[IPV4]);
+            [deleted, added].map(|list| Vec::from_iter(list.iter().map(|(set, _)| *set)).join(" "))
+        };
+        assert_eq!(changed_sets(&["a"]), ["", "owned owners ports"]);
+        assert_eq!(changed_sets(&["a"]), ["", ""]);
+        assert_eq!(changed_sets(&["b"]), ["owners ports", "owners ports"]);
+        assert_eq!(changed_sets(&["b", "c"]), ["", "owners ports"]);
+        assert_eq!(changed_sets(&["c"]), ["owners ports", ""]);
+        assert_eq!(changed_sets(&[]), ["owned owners ports", ""]);
     }
 }
