@@ -340,6 +340,13 @@ describe("a canary's other services", () => {
       assert.notDeepEqual(specOf(), before);
     });
 
+  it("refuse it if its new forward authentication needs one that does not exist yet", async () => {
+    const sim = new CanaryCluster([site("web", "web:1")]);
+    const labels = { "creel.http.forward-auth": "http://auth:80/check" };
+    const { error } = await sim.hold([site("web", "web:2", { labels }), service("auth", "auth:1")]);
+    assert.match(error, /canary of s_web depends on s_auth/);
+  });
+
   it("refuse it if it depends on one that waits, or if none takes a share", async () => {
     const stack = (web: number, db: number) => [
       service("db", `db:${db}`),

@@ -4,7 +4,7 @@ import { invalid } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Canary, StackChange, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { replicasForShare } from "@creel/shared/kinds/canary";
-import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
+import { contextIn, nameCandidates, policyOf, updateOrder } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { replicasIn, withKeptReplicas } from "../../../state/feature-state/scaling-rule.ts";
 import { hasMembers } from "../../../state/serving/members.ts";
@@ -45,8 +45,10 @@ export function outlineCanary(
       `no changed service can take a share of the visitors${reasons && ` (${reasons})`}: deploy without --canary`,
     );
   }
-  for (const name of sharing.keys()) {
-    const needed = [...dependenciesOf(content, name)].findLast((other) => waiting.has(other));
+  for (const [name, spec] of sharing) {
+    const needed = [...dependenciesOf(content, name), ...missingAuthServices(view, spec)].findLast((other) =>
+      waiting.has(other),
+    );
     if (needed)
       throw invalid(
         `the canary of ${name} depends on ${needed}, whose change would wait for the promotion because it ${waiting.get(needed)}: deploy ${needed} first, or deploy without --canary`,
@@ -74,6 +76,14 @@ function isMigration(view: StoreView, spec: ServiceSpec, { services }: StackCont
 }
 
 const servedRoutes = (spec: ServiceSpec) => policyOf(spec).routes.filter(({ redirect }) => !redirect);
+
+/** Added authentication applies at once, so without its service, the old version's visitors would be locked out too. */
+function missingAuthServices(view: StoreView, spec: ServiceSpec): string[] {
+  return servedRoutes(spec).flatMap(({ rules }) => {
+    const names = rules?.forwardAuth ? nameCandidates(spec, rules.forwardAuth.service) : [];
+    return names.some((name) => view.serviceByName(name)) ? [] : names;
+  });
+}
 
 /** Undefined if the service can take a share. */
 function reasonToWait(
