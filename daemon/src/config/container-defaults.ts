@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { invalid, type Logger, messageOf } from "@creel/shared";
 import type { ContainerSpec, Dns, Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
+import type { BatchStep, CreateContainerRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { sizeInBytes } from "@creel/shared/text";
 import type { EngineClient } from "@creel/worker";
@@ -82,7 +83,7 @@ export function withDefaults(spec: ContainerSpec, defaults: ContainerDefaults): 
   };
 }
 
-/** Wraps the client's `create`, so that the defaults apply to both standalone containers and tasks. */
+/** Wraps both calls that create containers: `create` for standalone ones, and `batch` for tasks. */
 export function useDefaults(
   { containers }: EngineClient,
   defaults: () => ContainerDefaults,
@@ -100,7 +101,15 @@ export function useDefaults(
     }
     return { ...given, pidsLimit: given.pidsLimit ?? automaticPidsLimit };
   };
-  const { create } = containers;
-  containers.create = ({ spec, ...request }, options) =>
-    create({ ...request, spec: spec && withDefaults(spec, current()) }, options);
+  const complete = ({ spec, ...request }: CreateContainerRequest): CreateContainerRequest => ({
+    ...request,
+    spec: spec && withDefaults(spec, current()),
+  });
+  const completeStep = ({ kind }: BatchStep): BatchStep =>
+    kind?.$case === "launch" && kind.value.create
+      ? { kind: { ...kind, value: { ...kind.value, create: complete(kind.value.create) } } }
+      : { kind };
+  const { create, batch } = containers;
+  containers.create = (request, options) => create(complete(request), options);
+  containers.batch = ({ steps }, options) => batch({ steps: steps.map(completeStep) }, options);
 }
