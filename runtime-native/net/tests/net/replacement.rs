@@ -5,7 +5,7 @@ use crate::overlay::{balancer, ingress, join_ingress, task_on};
 use creel_net::netns::Netns;
 use creel_net::{Balancer, IngressPort, Protocol, Update, client_activity, has_servers};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
 fn at(n: u8) -> Ipv4Addr {
@@ -175,6 +175,8 @@ fn unsent_data_is_a_backlog_even_after_the_server_has_closed() {
         .set_write_timeout(Some(Duration::from_millis(300)))
         .unwrap();
     while sending.write(&[0; 65_536]).is_ok() {}
+    // A child that another test has just forked shares the socket, and would keep it open.
+    sending.shutdown(Shutdown::Both).unwrap();
     drop(sending);
     let closed = activity();
     let found = &closed.connections[0];
