@@ -1,7 +1,12 @@
 import { isIP } from "node:net";
 import { invalid, type Logger, messageOf } from "@creel/shared";
-import type { ContainerSpec, Dns, Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
-import type { BatchStep, CreateContainerRequest } from "@creel/shared/gen/engine/v1/engine.ts";
+import type {
+  ContainerSpec,
+  CreateContainerRequest,
+  Dns,
+  Ulimit,
+} from "@creel/shared/gen/engine/v1/container.ts";
+import type { BatchStep } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { sizeInBytes } from "@creel/shared/text";
 import type { EngineClient } from "@creel/worker";
