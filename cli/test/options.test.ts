@@ -112,5 +112,7 @@ describe("frames", () => {
       assert.equal(all(stdout), "output");
       assert.equal(all(stderr), "err");
     }
+    const failed = new PassThrough().end(Buffer.concat([whole, frame(3, "Error grabbing logs\n")]));
+    await assert.rejects(demultiplex(failed, new PassThrough(), new PassThrough()), /Error grabbing logs$/);
   });
 });

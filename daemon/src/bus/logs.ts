@@ -175,7 +175,8 @@ export class Logs {
     let isFull = false;
     try {
       for await (const chunk of socket as Socket) {
-        const entries = [...reader.push(chunk as Buffer, raw)];
+        // a higher stream holds the error with which a read ends
+        const entries = [...reader.push(chunk as Buffer, raw)].filter(({ stream }) => stream <= 2);
         if (entries.length === 0) continue;
         if (!isFull && !publisher.hasCapacity) {
           const waiting = new AbortController();

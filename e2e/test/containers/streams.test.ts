@@ -6,6 +6,7 @@ import { Agent, get, type IncomingMessage } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
+import { finished } from "node:stream/promises";
 import { tar } from "../../../tools/src/image.ts";
 import { type Cli, creel, docker } from "../../src/clients/cli.ts";
 import { openConnection, raw } from "../../src/clients/raw.ts";
@@ -42,9 +43,38 @@ describe("bulk streams", () => {
   const exists = async (path: string) => (await cli.run(["exec", "box", "ls", path])).code === 0;
   const putHead = (path: string, framing: string) =>
     `PUT /containers/box/archive?path=${path} HTTP/1.1\r\nHost: docker\r\n${framing}\r\n\r\n`;
-  async function download(agent?: Agent): Promise<IncomingMessage> {
-    const request = get({ socketPath, path: "/containers/box/archive?path=/large", agent: agent ?? false });
+  async function download(agent?: Agent, path = "box/archive?path=/large"): Promise<IncomingMessage> {
+    const request = get({ socketPath, path: `/containers/${path}`, agent: agent ?? false });
     return (await once(request, "response"))[0];
+  }
+  /** Begins a download and stops reading it. The function that it returns reads on. */
+  async function stall(path: string): Promise<() => Promise<{ data: Buffer; isWhole: boolean }>> {
+    const response = await download(undefined, path);
+    assert.equal(response.statusCode, 200);
+    const ended = finished(response).then(
+      () => true,
+      () => false,
+    );
+    await once(response, "readable");
+    return async () => {
+      const parts: Buffer[] = [];
+      response.on("data", (part) => parts.push(part)).resume();
+      const isWhole = await ended;
+      return { data: Buffer.concat(parts), isWhole };
+    };
+  }
+  /** Starts a container with /tree/large and /tree/other/file. */
+  async function runWithTree(name: string, ...options: string[]): Promise<void> {
+    await cli.ok("run", "-d", "--name", name, "--network", "none", ...options, "busybox", "sleep", "1000");
+    const archive = await tar([
+      { path: "tree/large", content: CONTENT },
+      { path: "tree/other/file", content: Buffer.from("the last file") },
+    ]);
+    assert.equal((await raw(socketPath, "PUT", `/containers/${name}/archive?path=/`, archive)).status, 200);
+  }
+  function assertCutOff({ data, isWhole }: { data: Buffer; isWhole: boolean }): void {
+    assert.equal(isWhole, false);
+    assert.ok(!data.subarray(-1024).equals(Buffer.alloc(1024)), "the archive has an end");
   }
 
   it("arrive intact, without passing through creeld", async () => {
@@ -128,6 +158,54 @@ describe("bulk streams", () => {
     assert.equal(await exists("/ended"), false);
     socket.destroy();
     await until("the end of the input", () => exists("/ended"));
+  });
+
+  it("fail if the container is removed during a copy or an export", async () => {
+    await runWithTree("removed");
+    const [copy, exported] = [await stall("removed/archive?path=/tree"), await stall("removed/export")];
+    await cli.ok("rm", "-f", "removed");
+    assertCutOff(await copy());
+    assert.equal((await exported()).isWhole, false);
+  });
+
+  it("fail at the container's exit only if a volume goes with it", async () => {
+    await runWithTree("stopped", "-v", "/tree/other");
+    const withVolume = await stall("stopped/archive?path=/tree");
+    const without = await stall("stopped/archive?path=/tree/large");
+    await cli.ok("kill", "stopped");
+    await cli.ok("wait", "stopped");
+    assertCutOff(await withVolume());
+    const { data, isWhole } = await without();
+    assert.ok(isWhole && data.includes(CONTENT));
+  });
+
+  it("skip a file that the container deletes, and fail at one that shrinks", async () => {
+    await runWithTree("busy");
+    const deleting = await stall("busy/archive?path=/tree");
+    await cli.ok("exec", "busy", "rm", "-r", "/tree/other");
+    const { data, isWhole } = await deleting();
+    assert.ok(isWhole && data.includes(CONTENT));
+    const shrinking = await stall("busy/archive?path=/tree/large");
+    await cli.ok("exec", "busy", "sh", "-c", ": > /tree/large");
+    assertCutOff(await shrinking());
+  });
+
+  it("have all files of a log whose container is removed meanwhile", async () => {
+    const line = "x".repeat(1000);
+    const script = `for i in $(seq 1 4000); do echo $i ${line}; done`;
+    const options = ["--network", "none", "--log-opt", "max-size=1m", "--log-opt", "max-file=30"];
+    const gated = `echo begin; until [ -e /go ]; do sleep 0.1; done; ${script}`;
+    await cli.ok("run", "-d", "--name", "talker", ...options, "busybox", "sh", "-c", gated);
+    const follower = await stall("talker/logs?stdout=1&follow=1");
+    await cli.ok("cp", join(dir, "large"), "talker:/go");
+    await cli.ok("wait", "talker");
+    const reader = await stall("talker/logs?stdout=1");
+    await cli.ok("rm", "talker");
+    for (const readOn of [follower, reader]) {
+      const { data, isWhole } = await readOn();
+      assert.ok(isWhole);
+      assert.equal(data.toString("latin1").split(` ${line}\n`).length - 1, 4000);
+    }
   });
 
   for (const program of ["engine", "creeld"] as const)

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
+use std::mem::ManuallyDrop;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,7 @@ pub fn of_the_kernel(file: &OwnedFd) -> io::Result<bool> {
 }
 
 /// Writes the file `name` of the open directory `dir`, with everything below it, as an archive in which it is named
-/// `path`. File owners are converted by `owners`. Follows no links.
+/// `path`. File owners are converted by `owners`. Follows no links. Fails if a file shrinks while it is read.
 pub fn write_archive(
     dir: &OwnedFd,
     name: &OsStr,
@@ -51,6 +52,7 @@ pub fn write_archive(
 ) -> io::Result<()> {
     let mut writer = ArchiveWriter::new(out);
     writer.owners = owners;
+    writer.pads = false;
     writer.tree(dir, name, path)?;
     writer.finish()
 }
@@ -73,23 +75,44 @@ pub fn write_root(
 
 /// An archive that is being written.
 pub(crate) struct ArchiveWriter<'a> {
-    archive: Builder<&'a mut dyn Write>,
+    /// Never dropped: that would write the end of the archive, and make one that has failed look complete.
+    archive: ManuallyDrop<Builder<&'a mut dyn Write>>,
     links: HashMap<(u64, u64), PathBuf>,
     owners: Option<Owners>,
     /// Later modification times become this one, in seconds since 1970.
     pub(crate) max_mtime: Option<i64>,
     /// Whether a container may replace or resize files meanwhile.
     pub(crate) is_live: bool,
+    /// Whether a file that shrinks is padded with zeros, so that one truncated log does not fail a whole file system.
+    pads: bool,
+}
+
+/// Stands for the end of a file that has shrunk, after its size was written in the header.
+struct LostEnd<'a> {
+    path: &'a Path,
+    pads: bool,
+}
+
+impl io::Read for LostEnd<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.pads {
+            let text = format!("{} shrank while it was read", self.path.display());
+            return Err(io::Error::other(text));
+        }
+        buffer.fill(0);
+        Ok(buffer.len())
+    }
 }
 
 impl<'a> ArchiveWriter<'a> {
     pub(crate) fn new(out: &'a mut dyn Write) -> Self {
         Self {
-            archive: Builder::new(out),
+            archive: ManuallyDrop::new(Builder::new(out)),
             links: HashMap::new(),
             owners: None,
             max_mtime: None,
             is_live: true,
+            pads: true,
         }
     }
 
@@ -179,8 +202,11 @@ impl<'a> ArchiveWriter<'a> {
             if let Some(map) = sparse::map(&file, size)? {
                 return self.finish_sparse(header, path, &map, &attributes, &file);
             }
-            // A file that shrinks meanwhile is padded with zeros, because its size is already in the header.
-            let mut data = io::Read::take(io::Read::chain(file, io::repeat(0)), size);
+            let lost = LostEnd {
+                path,
+                pads: self.pads,
+            };
+            let mut data = io::Read::take(io::Read::chain(file, lost), size);
             header.set_size(size);
             return self.finish_header(header, path, None, &attributes, &mut data);
         }
@@ -267,7 +293,11 @@ impl<'a> ArchiveWriter<'a> {
             record("realsize", map.file_size().to_string().as_bytes()),
         ];
         header.set_size(map.archived_size());
-        self.write(header, extended, attributes, &mut map.read(file))
+        let lost = LostEnd {
+            path,
+            pads: self.pads,
+        };
+        self.write(header, extended, attributes, &mut map.read(file, lost))
     }
 
     fn write(

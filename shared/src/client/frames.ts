@@ -1,6 +1,8 @@
 import type { Readable, Writable } from "node:stream";
 
 const HEADER = 8;
+/** The stream on which a daemon reports that it cannot go on. */
+const DAEMON_ERROR = 3;
 
 /**
  * Splits a stream of Docker's frames into stdout and stderr; resolves at its end. A frame's header has 8 bytes: the
@@ -29,6 +31,7 @@ export async function demultiplex(
         at = start + rest.readUInt32BE(at + 4);
         payloads.push(rest.subarray(start, at));
       }
+      if (stream === DAEMON_ERROR) throw new Error(Buffer.concat(payloads).toString().trimEnd());
       await write(
         stream === 2 ? stderr : stdout,
         payloads.length === 1 ? payloads[0]! : Buffer.concat(payloads),

@@ -19,6 +19,7 @@ use crate::blocking::blocking;
 use crate::container::record::{ContainerDir, Definition, State, Status};
 use crate::definition::WatchedState;
 use crate::error::{EngineError, Result};
+use crate::logs::LogReaders;
 use crate::logs::forward::Forwarder;
 use crate::proto::HealthResult;
 use crate::spawn::spawn;
@@ -40,6 +41,7 @@ pub struct Container {
     pub pending_attaches: Mutex<Vec<PendingAttach>>,
     pub health: Mutex<Health>,
     forwarder: Mutex<Option<Forwarder>>,
+    pub(crate) log_readers: LogReaders,
     pub(crate) restart_delays: Mutex<Backoff>,
     /// Whether it is being stopped only to be started again.
     pub(crate) restart_requested: AtomicBool,
@@ -102,6 +104,7 @@ impl Container {
             pending_attaches: Mutex::new(Vec::new()),
             health: Mutex::new(Health::default()),
             forwarder: Mutex::new(None),
+            log_readers: LogReaders::default(),
             restart_delays: Mutex::new(RESTART_DELAYS),
             restart_requested: AtomicBool::new(false),
             pauses: AtomicU64::new(0),
@@ -152,6 +155,16 @@ impl Container {
     /// The container's status.
     pub fn status(&self) -> Status {
         self.state.lock().expect("no panic while locked").status
+    }
+
+    /// Fails once the removal of its files may have begun.
+    pub(crate) fn require_files(&self) -> std::io::Result<()> {
+        match self.status() {
+            Status::Removing | Status::Dead => Err(std::io::Error::other(
+                "the container was removed while its files were read",
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Changes the state, saves it, and wakes the waiters.

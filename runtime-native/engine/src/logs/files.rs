@@ -2,116 +2,25 @@
 
 use std::collections::HashSet;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use creel_shim::log::file::{compressed, identity, number, rotated};
 use creel_shim::protocol::LogDriver;
-use flate2::bufread::GzDecoder;
 
 use super::driver::{Decoded, decode, last};
+use super::held::{Files, HeldFiles};
+use super::open_file::{BLOCK, LogFile, Source, newest_first};
 
-/// So many unused numbers in a row are the end of a log's files. A rotation renames one file after the other, so a
-/// number is unused during it, and also afterwards if the shim was killed.
-const MAX_UNUSED: usize = 8;
-const BLOCK: usize = 64 << 10;
 /// Longer than any entry of any driver.
 const WINDOW: u64 = 256 << 10;
 /// Enough for a short tail.
 const FIRST_WINDOW: u64 = 4 << 10;
 
-/// An open file of a log.
-struct LogFile {
-    identity: String,
-    /// How many files the log had up to this one; 0 if that is unknown.
-    number: u64,
-    /// How many bytes have been read or skipped.
-    offset: u64,
-    source: Source,
-}
-
-enum Source {
-    Plain(File),
-    Compressed(Box<GzDecoder<BufReader<File>>>),
-}
-
-impl LogFile {
-    /// Opens a file, or its compressed form; `None` if neither exists.
-    fn open(path: &Path) -> io::Result<Option<Self>> {
-        for (path, packed) in [(path.to_path_buf(), false), (compressed(path), true)] {
-            let file = match File::open(&path) {
-                Ok(file) => file,
-                Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
-                Err(e) => return Err(e),
-            };
-            let number = number(&file);
-            if !packed {
-                return Ok(Some(Self {
-                    identity: identity(&file)?,
-                    number,
-                    offset: 0,
-                    source: Source::Plain(file),
-                }));
-            }
-            let decoder = GzDecoder::new(BufReader::with_capacity(BLOCK, file));
-            let comment = decoder.header().and_then(|header| header.comment());
-            return Ok(Some(Self {
-                identity: String::from_utf8_lossy(comment.unwrap_or_default()).into_owned(),
-                number,
-                offset: 0,
-                source: Source::Compressed(Box::new(decoder)),
-            }));
-        }
-        Ok(None)
-    }
-
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = match &mut self.source {
-            Source::Plain(file) => file.read(buffer)?,
-            // A damaged archive ends where the damage begins.
-            Source::Compressed(decoder) => decoder.read(buffer).unwrap_or(0),
-        };
-        self.offset += read as u64;
-        Ok(read)
-    }
-
-    /// Goes back to the beginning, without the file's name, which a rotation may have changed.
-    fn rewind(&mut self) -> io::Result<()> {
-        self.offset = 0;
-        match &mut self.source {
-            Source::Plain(file) => file.rewind(),
-            Source::Compressed(decoder) => {
-                let mut file = decoder.get_ref().get_ref().try_clone()?;
-                file.rewind()?;
-                **decoder = GzDecoder::new(BufReader::with_capacity(BLOCK, file));
-                Ok(())
-            }
-        }
-    }
-
-    fn skip(&mut self, count: u64) -> io::Result<()> {
-        self.offset = count;
-        match &mut self.source {
-            Source::Plain(file) => file.seek(SeekFrom::Start(count)).map(drop),
-            Source::Compressed(decoder) => io::copy(&mut decoder.take(count), &mut io::sink()).map(drop),
-        }
-    }
-}
-
-/// Opens the files of a log, newest first. Rotations only give files higher numbers, so those that happen meanwhile hide
-/// no file. But files can then come again, preceded by those that were begun meanwhile.
-fn newest_first(log: &Path) -> impl Iterator<Item = io::Result<LogFile>> {
-    let older = (1..).map(|number| rotated(log, number));
-    let mut paths = std::iter::once(log.to_path_buf()).chain(older);
-    std::iter::from_fn(move || {
-        let mut next = paths.by_ref().take(MAX_UNUSED);
-        next.find_map(|path| LogFile::open(&path).transpose())
-    })
-}
-
 /// A position in a log. It survives rotations, because the open file is recognized under its new name.
 pub struct Cursor {
     log: PathBuf,
+    held: Arc<HeldFiles>,
     file: LogFile,
     /// Whether files were deleted before they were read, and the reader does not know yet.
     gap: bool,
@@ -130,28 +39,23 @@ pub struct Position {
 impl Cursor {
     /// The position before the last `tail` entries (all if negative); `None` if there is no file yet.
     pub fn at_tail(log: &Path, driver: LogDriver, tail: i64) -> io::Result<Option<Self>> {
-        let mut wanted = u64::try_from(tail).ok();
-        let mut counted = HashSet::new();
-        let mut cursor = None;
-        for file in newest_first(log) {
-            let mut file = file?;
-            if let Some(wanted) = &mut wanted
-                && counted.insert(file.identity.clone())
-            {
-                let (offset, found) = tail_of(&mut file, driver, *wanted)?;
-                file.skip(offset)?;
-                *wanted -= found;
-            }
-            cursor = Some(Self {
-                log: log.to_path_buf(),
-                file,
-                gap: false,
-            });
-            if wanted == Some(0) {
-                break;
-            }
-        }
-        Ok(cursor)
+        Self::holding(log, driver, tail, Arc::default())
+    }
+
+    /// The same for a reader that outlasts the removal of the log.
+    pub fn holding(
+        log: &Path,
+        driver: LogDriver,
+        tail: i64,
+        held: Arc<HeldFiles>,
+    ) -> io::Result<Option<Self>> {
+        let file = held.search(log, |files| start_of_tail(files, driver, tail))?;
+        Ok(file.map(|file| Self {
+            log: log.to_path_buf(),
+            held,
+            file,
+            gap: false,
+        }))
     }
 
     /// The cursor at `position`, or at the beginning if that file was deleted.
@@ -163,6 +67,7 @@ impl Cursor {
                 let log = log.to_path_buf();
                 return Ok(Some(Self {
                     log,
+                    held: Arc::default(),
                     file,
                     gap: false,
                 }));
@@ -208,17 +113,41 @@ impl Cursor {
     }
 
     fn newer(&self) -> io::Result<Option<LogFile>> {
-        let mut newer = None;
-        for file in newest_first(&self.log) {
-            let file = file?;
-            if file.identity == self.file.identity {
-                return Ok(newer);
+        self.held.search(&self.log, |files| {
+            let mut newer = None;
+            for file in files {
+                let file = file?;
+                if file.identity == self.file.identity {
+                    return Ok(newer);
+                }
+                newer = Some(file);
             }
-            newer = Some(file);
-        }
-        // Its file was deleted by rotations: continue with the oldest one.
-        Ok(newer)
+            // Its file was deleted by rotations: continue with the oldest one.
+            Ok(newer)
+        })
     }
+}
+
+/// The file in which the last `tail` entries begin, at that position.
+fn start_of_tail(files: Files<'_>, driver: LogDriver, tail: i64) -> io::Result<Option<LogFile>> {
+    let mut wanted = u64::try_from(tail).ok();
+    let mut counted = HashSet::new();
+    let mut start = None;
+    for file in files {
+        let mut file = file?;
+        if let Some(wanted) = &mut wanted
+            && counted.insert(file.identity.clone())
+        {
+            let (offset, found) = tail_of(&mut file, driver, *wanted)?;
+            file.skip(offset)?;
+            *wanted -= found;
+        }
+        start = Some(file);
+        if wanted == Some(0) {
+            break;
+        }
+    }
+    Ok(start)
 }
 
 /// Whether there were files between the one with this number and `next`.
@@ -297,6 +226,8 @@ fn tail_of_plain(file: &mut File, driver: LogDriver, wanted: u64) -> io::Result<
 mod tests {
     use std::fs;
     use std::io::Write;
+
+    use creel_shim::log::file::{compressed, identity, rotated};
 
     use super::*;
 

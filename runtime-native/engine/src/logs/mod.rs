@@ -5,9 +5,11 @@ pub mod driver;
 mod entry;
 mod files;
 pub mod forward;
+mod held;
 mod json;
 pub mod kept;
 mod lines;
+mod open_file;
 pub mod options;
 pub mod origin;
 mod reader;
@@ -16,4 +18,5 @@ mod tag;
 mod watch;
 
 pub use entry::Selection;
+pub use held::LogReaders;
 pub use reader::{CopyUntil, Source, copy_log};

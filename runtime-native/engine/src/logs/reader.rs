@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use creel_shim::protocol::LogDriver;
@@ -12,6 +13,7 @@ use tokio::sync::watch;
 use super::driver::{Decoded, decode};
 use super::entry::{Entry, Selection, Verdict};
 use super::files::Cursor;
+use super::held::HeldFiles;
 use super::watch::LogWatch;
 use crate::clock::now_nanos;
 use crate::definition::WatchedState;
@@ -41,6 +43,7 @@ pub enum CopyUntil {
 pub async fn copy_log(
     stream: &mut UnixStream,
     source: &Source,
+    held: Arc<HeldFiles>,
     tail: i64,
     selection: &Selection,
     until: CopyUntil,
@@ -48,7 +51,8 @@ pub async fn copy_log(
     let watch = matches!(until, CopyUntil::Exit(_)).then(|| LogWatch::new(&source.path));
     let mut copy = Copy {
         source,
-        cursor: source.open(tail).await?,
+        cursor: source.open(tail, held.clone()).await?,
+        held,
         rest: Vec::new(),
         selection,
     };
@@ -79,9 +83,9 @@ pub async fn copy_log(
 
 impl Source {
     /// Runs on a blocking thread, since compressed files may have to be read.
-    async fn open(&self, tail: i64) -> std::io::Result<Option<Cursor>> {
+    async fn open(&self, tail: i64, held: Arc<HeldFiles>) -> std::io::Result<Option<Cursor>> {
         let Self { path, driver, .. } = self.clone();
-        let open = move || Cursor::at_tail(&path, driver, tail);
+        let open = move || Cursor::holding(&path, driver, tail, held);
         tokio::task::spawn_blocking(open)
             .await
             .map_err(std::io::Error::other)?
@@ -91,6 +95,7 @@ impl Source {
 struct Copy<'a> {
     source: &'a Source,
     cursor: Option<Cursor>,
+    held: Arc<HeldFiles>,
     /// The beginning of an entry that is not complete yet.
     rest: Vec<u8>,
     selection: &'a Selection,
@@ -100,7 +105,7 @@ impl Copy<'_> {
     /// Copies what has been written so far; false if no later entry can be selected.
     async fn drain(&mut self, stream: &mut UnixStream) -> std::io::Result<bool> {
         if self.cursor.is_none() {
-            self.cursor = self.source.open(-1).await?;
+            self.cursor = self.source.open(-1, self.held.clone()).await?;
         }
         let Some(cursor) = &mut self.cursor else {
             return Ok(true);
@@ -190,7 +195,7 @@ mod tests {
     async fn read(source: &Source, tail: i64, selection: &Selection) -> String {
         let (mut near, mut far) = UnixStream::pair().unwrap();
         let copy = async {
-            copy_log(&mut near, source, tail, selection, CopyUntil::Now)
+            copy_log(&mut near, source, Arc::default(), tail, selection, CopyUntil::Now)
                 .await
                 .unwrap();
             drop(near);
@@ -237,7 +242,9 @@ mod tests {
         });
         let (mut near, mut far) = UnixStream::pair().unwrap();
         let (source, until) = (json(&log), CopyUntil::Exit(watched.subscribe()));
-        let copy = tokio::spawn(async move { copy_log(&mut near, &source, -1, &selection(), until).await });
+        let copy = tokio::spawn(async move {
+            copy_log(&mut near, &source, Arc::default(), -1, &selection(), until).await
+        });
         let mut expect = async |text: &str| {
             let mut got = vec![0; text.len()];
             far.read_exact(&mut got).await.unwrap();

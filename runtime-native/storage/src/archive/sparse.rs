@@ -2,6 +2,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 
+use super::LostEnd;
 use crate::holes;
 
 /// Smaller holes are ignored, because not every program supports the sparse format.
@@ -59,11 +60,11 @@ impl Map {
         self.text.len() as u64 + data
     }
 
-    /// The map and then the data of `file`. If the file has shrunk, it is padded with zeros: its size is already in
-    /// the header.
-    pub(super) fn read<'a>(&'a self, file: &'a File) -> impl Read + 'a {
+    /// The map and then the data of `file`. If the file has shrunk, the rest is read from `lost`.
+    pub(super) fn read<'a>(&'a self, file: &'a File, lost: LostEnd<'a>) -> impl Read + 'a {
         let pieces = Pieces {
             file,
+            lost,
             left: self.pieces.iter().copied().collect(),
         };
         self.text.as_slice().chain(pieces)
@@ -72,6 +73,7 @@ impl Map {
 
 struct Pieces<'a> {
     file: &'a File,
+    lost: LostEnd<'a>,
     left: std::collections::VecDeque<(u64, u64)>,
 }
 
@@ -88,8 +90,7 @@ impl Read for Pieces<'_> {
             .min(usize::try_from(*end - *start).unwrap_or(usize::MAX));
         let mut n = self.file.read_at(&mut buffer[..want], *start)?;
         if n == 0 {
-            buffer[..want].fill(0);
-            n = want;
+            n = self.lost.read(&mut buffer[..want])?;
         }
         *start += n as u64;
         Ok(n)

@@ -13,6 +13,7 @@ use crate::container::mounts::{images, secrets};
 use crate::container::record::Status;
 use crate::error::storage_error;
 use crate::error::{EngineError, Result};
+use crate::logs::options;
 use crate::spawn::spawn;
 
 impl Containers {
@@ -117,9 +118,15 @@ impl Containers {
         }
         // The record goes last: as long as it exists, a restarted engine resumes the removal.
         let (kept_logs, definition) = (self.kept_logs.clone(), container.definition());
-        blocking(move || match kept_logs.take_over(dir.path(), &definition) {
-            true => Ok(()),
-            false => dir.remove(),
+        let container = container.clone();
+        blocking(move || {
+            if let Ok(log) = options::source(&definition) {
+                container.log_readers.before_removal(&log.path);
+            }
+            match kept_logs.take_over(dir.path(), &definition) {
+                true => Ok(()),
+                false => dir.remove(),
+            }
         })
         .await
     }

@@ -50,6 +50,7 @@ impl Containers {
             // Detach keys only exist on a terminal; elsewhere all bytes are data.
             detach_keys: if raw { keys } else { Vec::new() },
         };
+        let held = request.logs.then(|| container.log_readers.join()).transpose()?;
         let status = container.status();
         if status == Status::Paused {
             let text = format!(
@@ -75,7 +76,7 @@ impl Containers {
             let Some(mut client) = socket.accept().await else {
                 return;
             };
-            if request.logs {
+            if let Some(held) = held {
                 let selection = Selection {
                     stdout: request.stdout,
                     stderr: request.stderr,
@@ -87,7 +88,7 @@ impl Containers {
                 };
                 // Log drivers that store nothing have nothing to send.
                 if let Ok(source) = options::source(&container.definition())
-                    && copy_log(&mut client.socket, &source, -1, &selection, CopyUntil::Now)
+                    && copy_log(&mut client.socket, &source, held, -1, &selection, CopyUntil::Now)
                         .await
                         .is_err()
                 {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use creel_failure::OrWarn;
+use tokio::io::AsyncWriteExt;
 
 use crate::blocking::blocking;
 use crate::container::{Container, Containers};
@@ -11,6 +12,16 @@ use crate::logs::search::Search;
 use crate::logs::{CopyUntil, Selection, copy_log, options};
 use crate::proto;
 use crate::spawn::spawn;
+
+/// What ends a log that could not be read: a frame of the stream for errors, at which clients fail. A terminal's log has no
+/// frames, and gets the text.
+fn failure(error: &std::io::Error, raw: bool) -> Vec<u8> {
+    let text = format!("Error grabbing logs: {error}\n").into_bytes();
+    match raw {
+        true => text,
+        false => [[3, 0, 0, 0].as_slice(), &(text.len() as u32).to_be_bytes(), &text].concat(),
+    }
+}
 
 impl Containers {
     /// Returns the socket from which the selected part of a container's log can be read.
@@ -30,6 +41,7 @@ impl Containers {
             let text = "Bad parameters: you must choose at least one stream";
             return Err(EngineError::invalid(text));
         }
+        let held = container.log_readers.join()?;
         let raw = definition.spec.tty && !request.frames;
         let selection = Selection::new(&request, raw);
         let socket = self.stream_sockets.create()?;
@@ -49,10 +61,12 @@ impl Containers {
             let Some(mut stream) = socket.accept().await else {
                 return;
             };
-            if let Err(error) = copy_log(&mut stream, &source, request.tail, &selection, until).await
+            if let Err(error) = copy_log(&mut stream, &source, held, request.tail, &selection, until).await
                 && error.kind() != std::io::ErrorKind::BrokenPipe
             {
                 tracing::warn!(container = definition.id, %error, "the container's log could not be read");
+                // It only fails if the client has gone.
+                let _ = stream.write_all(&failure(&error, raw)).await;
             }
         });
         Ok(reply)

@@ -61,7 +61,21 @@ impl Containers {
                 let found = find(root, &request)?;
                 // First, as the client is done with the archive's last byte.
                 containers.emit_container(&container, "archive-path", []);
-                send(stream, |out| {
+                let mounts = mounts_below(root, &container, &clean(&request.path)?);
+                let check = || {
+                    container.require_files()?;
+                    match mounts
+                        .iter()
+                        .find(|(target, file)| file_at(root, target) != *file)
+                    {
+                        Some((target, _)) => Err(std::io::Error::other(format!(
+                            "/{} was unmounted during the copy, because the container has stopped",
+                            target.display()
+                        ))),
+                        None => Ok(()),
+                    }
+                };
+                send(stream, check, |out| {
                     write_archive(
                         &found.directory,
                         &found.name,
@@ -111,13 +125,54 @@ pub(crate) fn container_owners(ids: Option<&IdMap>) -> Option<Owners> {
         .map(|ids| Owners::new(move |owner| ids.inside(owner)))
 }
 
-/// Sends an archive to a client, which may be slow but not stop reading.
+/// The mount points below a path, and the files that they show. They show others once the container's processes have ended.
+fn mounts_below(root: &OwnedFd, container: &Container, path: &Path) -> Vec<(PathBuf, Option<(u64, u64)>)> {
+    let definition = container.definition();
+    let targets = definition
+        .mounts
+        .iter()
+        .filter_map(|mount| clean(&mount.target).ok());
+    targets
+        .filter(|target| target != path && target.starts_with(path))
+        .map(|target| {
+            let file = file_at(root, &target);
+            (target, file)
+        })
+        .collect()
+}
+
+/// The device and inode of a file.
+fn file_at(root: &OwnedFd, path: &Path) -> Option<(u64, u64)> {
+    let stat = rustix::fs::fstat(inside(root, path, 0).ok()?).ok()?;
+    Some((stat.st_dev, stat.st_ino))
+}
+
+/// Writes only while `check` passes.
+struct Checked<F> {
+    stream: BlockingStream,
+    check: F,
+}
+
+impl<F: Fn() -> std::io::Result<()>> Write for Checked<F> {
+    fn write(&mut self, data: &[u8]) -> std::io::Result<usize> {
+        (self.check)()?;
+        self.stream.write(data)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.stream.flush()
+    }
+}
+
+/// Sends an archive to a client, which may be slow but not stop reading. Archives skip files that vanish, so `check` must
+/// fail if anything but the container's programs has taken files away. It runs before each piece, and so before the end.
 pub(crate) fn send(
     mut stream: BlockingStream,
+    check: impl Fn() -> std::io::Result<()>,
     write: impl FnOnce(&mut dyn Write) -> std::io::Result<()>,
 ) -> Result<()> {
     stream.set_timeout(TIMEOUT);
-    let mut out = BufWriter::with_capacity(256 << 10, stream);
+    let mut out = BufWriter::with_capacity(256 << 10, Checked { stream, check });
     write(&mut out)
         .and_then(|()| out.flush())
         .map_err(|e| EngineError::io("write the archive", e))

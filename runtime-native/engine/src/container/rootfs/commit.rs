@@ -77,9 +77,11 @@ impl Containers {
             containers.with_rootfs(&container, |rootfs, ids| {
                 let root = std::fs::File::open(rootfs)
                     .map_err(|e| EngineError::io(format_args!("open {}", rootfs.display()), e))?;
-                send(stream, |out| {
-                    write_root(&root.into(), container_owners(ids), None, out)
-                })
+                send(
+                    stream,
+                    || container.require_files(),
+                    |out| write_root(&root.into(), container_owners(ids), None, out),
+                )
             })?;
             containers.emit_container(&container, "export", []);
             Ok((Vec::new(), ProgressDone::default()))
@@ -154,19 +156,23 @@ impl Containers {
 /// The archive of a container's changes, written by a thread while it is read. A read fails if the thread failed.
 struct DiffStream {
     pipe: PipeReader,
-    writer: Option<JoinHandle<creel_storage::Result<()>>>,
+    writer: Option<JoinHandle<std::io::Result<()>>>,
 }
 
 impl DiffStream {
-    fn read(containers: &Containers, container: &Container) -> Result<Self> {
+    fn read(containers: &Containers, container: &Arc<Container>) -> Result<Self> {
         let (pipe, mut sink) = std::io::pipe().map_err(|e| EngineError::io("make a pipe", e))?;
         let own = containers.user_changes(container)?;
         let leave_out: Vec<_> = base_layer::paths()
             .filter(|path| own.iter().all(|change| change.path != *path))
             .map(Path::to_owned)
             .collect();
-        let (storage, id) = (containers.storage.clone(), container.id.clone());
-        let writer = std::thread::spawn(move || storage.diff(&id, &leave_out, &mut sink));
+        let (storage, container) = (containers.storage.clone(), container.clone());
+        let writer = std::thread::spawn(move || {
+            let written = storage.diff(&container.id, &leave_out, &mut sink);
+            container.require_files()?;
+            written.map_err(std::io::Error::other)
+        });
         Ok(Self {
             pipe,
             writer: Some(writer),
@@ -182,7 +188,7 @@ impl Read for DiffStream {
             && let Some(writer) = self.writer.take()
         {
             match writer.join() {
-                Ok(done) => done.map_err(std::io::Error::other)?,
+                Ok(done) => done?,
                 Err(_) => return Err(std::io::Error::other("the thread that writes the layer failed")),
             }
         }
