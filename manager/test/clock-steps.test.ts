@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { JobStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Schedule } from "@creel/shared/policy";
-import { withSchedule } from "../src/features/jobs/schedules.ts";
+import { withSchedule } from "../src/features/services/jobs/schedules.ts";
 import { rewound } from "../src/state/clock/rewind.ts";
 
 describe("after a clock was set back", () => {

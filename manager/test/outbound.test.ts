@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { proxyFor } from "../src/cluster/outbound.ts";
-import { webhookCaller } from "../src/features/alerts/webhook.ts";
-import { systemWeb } from "../src/features/sites/web.ts";
+import { systemWeb } from "../src/features/network/sites/web.ts";
+import { webhookCaller } from "../src/features/operations/alerts/webhook.ts";
 
 describe("a manager's connections to the Internet", () => {
   it("leave out the proxy as Docker does", () => {

@@ -22,19 +22,21 @@ describe("tidy", () => {
     assert.equal(count("state/a.ts", 'import { b } from "../diagnostics/b.ts";'), 1);
     assert.equal(count("cluster/ca/a.ts", 'import type { Manager } from "../../manager.ts";'), 1);
     assert.equal(count("leader/a.ts", 'export { FEATURES } from "../all-features.ts";'), 1);
-    assert.equal(count("leader/a.ts", 'await import("../features/jobs/runs.ts");'), 1);
+    assert.equal(count("leader/a.ts", 'await import("../features/services/jobs/runs.ts");'), 1);
     assert.equal(count("helpers/a.ts", ""), 1);
     assert.equal(
       checkLayers([source("shared/src/util/a.ts", 'import { b } from "../policy/b.ts";')]).length,
       1,
     );
     assert.equal(count("diagnostics/a.ts", 'import { b } from "../state/b.ts";'), 0);
-    assert.equal(count("features/jobs/a.ts", 'import { b } from "../sites/b.ts";'), 0);
+    assert.equal(count("features/services/jobs/a.ts", 'import { b } from "../../network/sites/b.ts";'), 0);
+    assert.equal(count("features/network/sites/a.ts", 'import { b } from "../../services/jobs/b.ts";'), 1);
+    assert.equal(count("features/jobs/a.ts", ""), 1);
   });
 
   it("enforces the order of layers that each README shows", () => {
     for (const [folder, layers] of Object.entries(LAYERS)) {
-      const readme = readFileSync(join(root, folder, "../README.md"), "utf8");
+      const readme = readFileSync(join(root, folder.replace(/src\/$/, ""), "README.md"), "utf8");
       const [table = ""] = /^\| layer \|.*?\n(?!\|)/ms.exec(readme) ?? [];
       const shown = [...table.matchAll(/^\| \[?`(.+?)`/gm)].map(([, name]) => name);
       assert.deepEqual(shown, layers);
@@ -44,9 +46,10 @@ describe("tidy", () => {
   it("keeps a closed feature's code and records in its folder", () => {
     const count = (path: string, from: string): number =>
       checkClosedFeatures([source(`manager/src/${path}`, `import { x } from "${from}";`)]).length;
-    assert.equal(count("features/sites/list.ts", "@creel/shared/kinds/sleep"), 1);
-    assert.equal(count("features/stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
-    assert.equal(count("features/sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
+    assert.equal(count("features/network/sites/list.ts", "@creel/shared/kinds/sleep"), 1);
+    assert.equal(count("features/deployment/stacks/deployments/loop.ts", "../../previews/copy.ts"), 1);
+    assert.equal(count("features/operations/drains/data.ts", "../../services/sleep/loop.ts"), 1);
+    assert.equal(count("features/services/sleep/loop.ts", "@creel/shared/kinds/sleep"), 0);
     assert.equal(count("state/feature-state/sleep-state.ts", "@creel/shared/kinds/sleep"), 0);
   });
 

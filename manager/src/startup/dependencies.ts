@@ -3,12 +3,12 @@ import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@cree
 import type { RaftOptions } from "node-raft-server";
 import { issueCertificate } from "../cluster/ca/certificates.ts";
 import { NO_PROXIES, type Proxies } from "../cluster/outbound.ts";
-import { sendEmail } from "../features/alerts/email.ts";
-import { type CallWebhook, webhookCaller } from "../features/alerts/webhook.ts";
-import { type OpenDnsProvider, systemDnsProviders } from "../features/dns/providers/choice.ts";
-import { legoOrders, type OrderByDns } from "../features/sites/acme/lego.ts";
-import { type FindDnsProviders, legoProviders } from "../features/sites/acme/providers.ts";
-import { systemWeb, type Web } from "../features/sites/web.ts";
+import { type OpenDnsProvider, systemDnsProviders } from "../features/network/dns/providers/choice.ts";
+import { legoOrders, type OrderByDns } from "../features/network/sites/acme/lego.ts";
+import { type FindDnsProviders, legoProviders } from "../features/network/sites/acme/providers.ts";
+import { systemWeb, type Web } from "../features/network/sites/web.ts";
+import { sendEmail } from "../features/operations/alerts/email.ts";
+import { type CallWebhook, webhookCaller } from "../features/operations/alerts/webhook.ts";
 import { diskFiles, type Files } from "./files.ts";
 
 /** A manager's external dependencies, apart from its node's server. The simulator replaces them. */

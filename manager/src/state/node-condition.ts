@@ -12,7 +12,7 @@ export type NodeCondition =
   | "unreachable"
   | "returning"; // connected again; loops/returns decides which of its tasks go on
 
-/** Classifies a node by its session state and the pings that features/connectivity/reachability.ts records. */
+/** Classifies a node by its session state and the pings that features/network/connectivity/reachability.ts records. */
 export function nodeCondition(view: StoreView, nodeId: string): NodeCondition {
   const node = view.node(nodeId);
   if (node?.status?.survivors) return "returning";

@@ -7,9 +7,9 @@ import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { parseSmtpUrl } from "@creel/shared/smtp-url";
 import { SMTPServer, type SMTPServerOptions } from "smtp-server";
-import { shouldGiveUp } from "../../src/features/alerts/delivery.ts";
-import { greetingName, sendEmail } from "../../src/features/alerts/email.ts";
-import { webhookRequest } from "../../src/features/alerts/formats.ts";
+import { shouldGiveUp } from "../../src/features/operations/alerts/delivery.ts";
+import { greetingName, sendEmail } from "../../src/features/operations/alerts/email.ts";
+import { webhookRequest } from "../../src/features/operations/alerts/formats.ts";
 
 const PASSWORD = "s3cret/#?%@";
 const LOGIN = `creel@example.test:${encodeURIComponent(PASSWORD)}@`;

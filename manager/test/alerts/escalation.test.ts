@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { write } from "@creel/shared/kind";
 import type { DetectedProblem } from "../../src/diagnostics/causes/problem.ts";
-import { Decider } from "../../src/features/alerts/decide.ts";
+import { Decider } from "../../src/features/operations/alerts/decide.ts";
 import { Cluster } from "../stacks/cluster.ts";
 
 describe("the alert of a partly reachable node", () => {

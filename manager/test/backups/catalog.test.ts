@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CreelError } from "@creel/shared";
 import type { ReceiveLog } from "@creel/shared/gen/cluster/v1/continuous.ts";
-import { readCatalog } from "../../src/features/backups/plan/catalog.ts";
+import { readCatalog } from "../../src/features/data/backups/plan/catalog.ts";
 import { DataCluster } from "../support/data-cluster.ts";
 
 const PIECE = { chainId: "a", to: 200, until: 8_000 };

@@ -3,18 +3,18 @@ import { LogOffered, LogPiece, LogReceived, LogStream } from "@creel/shared/gen/
 import { BackupRecord, Operation, Phase, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { findRecoveryPoint, parseTime } from "../../src/features/backups/continuous/points.ts";
+import { findRecoveryPoint, parseTime } from "../../src/features/data/backups/continuous/points.ts";
 import {
   describeLateBaseBackup,
   describeUploadProblem,
   detectChainBreak,
-} from "../../src/features/backups/continuous/stream-problems.ts";
-import { isChainCurrent, receiverFor } from "../../src/features/backups/continuous/streams.ts";
-import { instancesNamed } from "../../src/features/backups/inventory.ts";
-import { resultOf } from "../../src/features/backups/results.ts";
-import { defaultConfig } from "../../src/features/backups/settings.ts";
-import type { VolumeInstance } from "../../src/features/backups/volume-instance.ts";
-import { admit } from "../../src/features/policy/admission.ts";
+} from "../../src/features/data/backups/continuous/stream-problems.ts";
+import { isChainCurrent, receiverFor } from "../../src/features/data/backups/continuous/streams.ts";
+import { resultOf } from "../../src/features/data/backups/results.ts";
+import { admit } from "../../src/features/services/policy/admission.ts";
+import { defaultConfig } from "../../src/features/volume-inventory/backup-settings.ts";
+import { instancesNamed } from "../../src/features/volume-inventory/instances.ts";
+import type { VolumeInstance } from "../../src/features/volume-inventory/volume-instance.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

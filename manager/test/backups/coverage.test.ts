@@ -18,15 +18,19 @@ import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { backupStatus } from "../../src/features/backups/describe.ts";
-import { instancesNamed } from "../../src/features/backups/inventory.ts";
-import { dumpOf, isWholeDump } from "../../src/features/backups/labels.ts";
-import { detectDuplicateCluster } from "../../src/features/backups/recovery.ts";
-import { backupsOf } from "../../src/features/backups/requests.ts";
-import { restoreOf } from "../../src/features/backups/restore.ts";
-import { nextExtraBackupTime, stateDigest } from "../../src/features/backups/schedule.ts";
-import { configIn, defaultConfig, requireConfig } from "../../src/features/backups/settings.ts";
-import { mustWaitFor } from "../../src/features/volume-operations/controller.ts";
+import { backupStatus } from "../../src/features/data/backups/describe.ts";
+import { restoreOf } from "../../src/features/data/backups/restore.ts";
+import { nextExtraBackupTime, stateDigest } from "../../src/features/data/backups/schedule.ts";
+import { mustWaitFor } from "../../src/features/data/volume-operations/controller.ts";
+import {
+  configIn,
+  defaultConfig,
+  requireConfig,
+} from "../../src/features/volume-inventory/backup-settings.ts";
+import { instancesNamed } from "../../src/features/volume-inventory/instances.ts";
+import { dumpOf, isWholeDump } from "../../src/features/volume-inventory/labels.ts";
+import { backupsOf } from "../../src/features/volume-inventory/operations.ts";
+import { detectDuplicateCluster } from "../../src/features/volume-inventory/recovery.ts";
 import { putCluster } from "../../src/orchestration/loops/actions.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aSecret, aServiceSpec, aTaskSpec, putNode, putSecret } from "../support/specs.ts";

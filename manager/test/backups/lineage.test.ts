@@ -5,11 +5,11 @@ import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { REWINDS } from "@creel/shared/kinds/backups";
 import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { newLineage } from "@creel/shared/lineage";
-import { ChainLineage } from "../../src/features/backups/continuous/chain-lineage.ts";
-import { type CheckOptions, checkLineage } from "../../src/features/backups/lineage/check.ts";
-import { RewindController } from "../../src/features/backups/lineage/controller.ts";
-import { recentListing } from "../../src/features/backups/lineage/evidence.ts";
-import { rewindProblems } from "../../src/features/backups/lineage/rewinds.ts";
+import { ChainLineage } from "../../src/features/data/backups/continuous/chain-lineage.ts";
+import { type CheckOptions, checkLineage } from "../../src/features/data/backups/lineage/check.ts";
+import { RewindController } from "../../src/features/data/backups/lineage/controller.ts";
+import { recentListing } from "../../src/features/data/backups/lineage/evidence.ts";
+import { rewindProblems } from "../../src/features/data/backups/lineage/rewinds.ts";
 import { type ChangeSet, mergeChanges } from "../../src/state/store/mod.ts";
 import { DataCluster, type Fields, generation, lineageAt } from "../support/data-cluster.ts";
 

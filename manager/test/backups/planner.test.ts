@@ -10,8 +10,8 @@ import {
   OPERATIONS,
   RECOVERIES,
 } from "@creel/shared/kinds/backups";
-import type { Catalog, ReceiverReport } from "../../src/features/backups/plan/catalog.ts";
-import { restoreOf } from "../../src/features/backups/restore.ts";
+import type { Catalog, ReceiverReport } from "../../src/features/data/backups/plan/catalog.ts";
+import { restoreOf } from "../../src/features/data/backups/restore.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { catalogOf } from "./catalog.ts";

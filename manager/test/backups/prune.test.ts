@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { BackupRecord } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS } from "@creel/shared/kinds/backups";
-import { defaultConfig } from "../../src/features/backups/settings.ts";
-import { pruneRequest } from "../../src/features/volume-operations/repository.ts";
+import { pruneRequest } from "../../src/features/data/volume-operations/repository.ts";
+import { defaultConfig } from "../../src/features/volume-inventory/backup-settings.ts";
 import { Sim } from "../support/sim.ts";
 
 describe("a prune", () => {

@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import { LogPiece } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { describeOperation } from "../../src/features/backups/describe.ts";
-import { shrinkWarning } from "../../src/features/backups/nearly-empty.ts";
-import type { Catalog, ReceiverReport } from "../../src/features/backups/plan/catalog.ts";
-import { isNewerThanRecoveredState } from "../../src/features/backups/plan/newer-data.ts";
-import { planVolume, requireNewest } from "../../src/features/backups/plan/planner.ts";
-import { describeRestore, requirePlanned } from "../../src/features/backups/plan/preview.ts";
-import { type RestoreRequest, restoreOf } from "../../src/features/backups/restore.ts";
-import { undoOf } from "../../src/features/backups/undo.ts";
-import { keptCopyRisks } from "../../src/features/kept-copies/report.ts";
+import { describeOperation } from "../../src/features/data/backups/describe.ts";
+import { shrinkWarning } from "../../src/features/data/backups/nearly-empty.ts";
+import type { Catalog, ReceiverReport } from "../../src/features/data/backups/plan/catalog.ts";
+import { isNewerThanRecoveredState } from "../../src/features/data/backups/plan/newer-data.ts";
+import { planVolume, requireNewest } from "../../src/features/data/backups/plan/planner.ts";
+import { describeRestore, requirePlanned } from "../../src/features/data/backups/plan/preview.ts";
+import { type RestoreRequest, restoreOf } from "../../src/features/data/backups/restore.ts";
+import { undoOf } from "../../src/features/data/backups/undo.ts";
+import { keptCopyRisks } from "../../src/features/data/kept-copies/report.ts";
 import { DataCluster, type Fields } from "../support/data-cluster.ts";
 
 const FILES = "/srv/files";

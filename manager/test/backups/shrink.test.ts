@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { detectShrink } from "../../src/features/backups/nearly-empty.ts";
+import { detectShrink } from "../../src/features/data/backups/nearly-empty.ts";
 
 const MIB = 1 << 20;
 const backup = (bytes: number, time: number) => RepositorySnapshot.fromPartial({ bytes, time, moment: "m" });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { VolumeAdmin } from "../../src/features/backups/admin.ts";
-import { backupFailures } from "../../src/features/backups/problems.ts";
+import { VolumeAdmin } from "../../src/features/data/backups/admin.ts";
+import { backupFailures } from "../../src/features/data/backups/problems.ts";
 import { DataCluster } from "../support/data-cluster.ts";
 
 describe("the status of backups", () => {

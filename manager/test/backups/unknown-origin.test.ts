@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { REWINDS } from "@creel/shared/kinds/backups";
 import { newLineage } from "@creel/shared/lineage";
-import { backups } from "../../src/features/backups/feature.ts";
-import { checkLineage } from "../../src/features/backups/lineage/check.ts";
-import { RewindController } from "../../src/features/backups/lineage/controller.ts";
-import { rewindProblems } from "../../src/features/backups/lineage/rewinds.ts";
-import { pruneRequest } from "../../src/features/volume-operations/repository.ts";
-import { adopt } from "../../src/features/volumes/adoption.ts";
+import { backups } from "../../src/features/data/backups/feature.ts";
+import { checkLineage } from "../../src/features/data/backups/lineage/check.ts";
+import { RewindController } from "../../src/features/data/backups/lineage/controller.ts";
+import { rewindProblems } from "../../src/features/data/backups/lineage/rewinds.ts";
+import { pruneRequest } from "../../src/features/data/volume-operations/repository.ts";
+import { adopt } from "../../src/features/data/volumes/adoption.ts";
 import { DataCluster, generation } from "../support/data-cluster.ts";
 
 describe("data that is unrelated to its latest backup", () => {

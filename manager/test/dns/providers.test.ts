@@ -11,9 +11,9 @@ import { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import packet from "dns-packet";
 import { NO_PROXIES } from "../../src/cluster/outbound.ts";
-import { systemDnsProviders } from "../../src/features/dns/providers/choice.ts";
-import type { DnsProvider } from "../../src/features/dns/providers/provider.ts";
-import { sign } from "../../src/features/dns/providers/tsig.ts";
+import { systemDnsProviders } from "../../src/features/network/dns/providers/choice.ts";
+import type { DnsProvider } from "../../src/features/network/dns/providers/provider.ts";
+import { sign } from "../../src/features/network/dns/providers/tsig.ts";
 import { cloudflareApi, hetznerApi, type Zone } from "./stand-ins.ts";
 import { A, B, C, SHOP, TOKEN } from "./support.ts";
 

@@ -4,9 +4,9 @@ import { CreelError, createLogger } from "@creel/shared";
 import { PublishHost } from "@creel/shared/gen/cluster/v1/dns.ts";
 import { DnsDomain } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { DetectedProblem } from "../../src/diagnostics/causes/problem.ts";
-import { DnsController } from "../../src/features/dns/controller.ts";
-import { dnsProblems } from "../../src/features/dns/describe.ts";
-import type { RecordSnapshot } from "../../src/features/dns/providers/provider.ts";
+import { DnsController } from "../../src/features/network/dns/controller.ts";
+import { dnsProblems } from "../../src/features/network/dns/describe.ts";
+import type { RecordSnapshot } from "../../src/features/network/dns/providers/provider.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { Cluster } from "../stacks/cluster.ts";
 

@@ -3,16 +3,16 @@ import { setImmediate } from "node:timers/promises";
 import { DockerSurvey, FromDocker, Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { StepIo } from "../../src/features/base/procedures/procedure.ts";
 import {
   dependenciesFirst,
   dependentsFirst,
   performEach,
-} from "../../src/features/docker/migration/group.ts";
-import { planDiscovery, withDiscovery } from "../../src/features/docker/plan/discovery.ts";
-import { MigrationDraft } from "../../src/features/docker/plan/draft.ts";
-import { planMigration } from "../../src/features/docker/plan/forward.ts";
-import { planGroup, planSpace } from "../../src/features/docker/plan/group.ts";
-import type { StepIo } from "../../src/features/procedures/procedure.ts";
+} from "../../src/features/deployment/docker/migration/group.ts";
+import { planDiscovery, withDiscovery } from "../../src/features/deployment/docker/plan/discovery.ts";
+import { MigrationDraft } from "../../src/features/deployment/docker/plan/draft.ts";
+import { planMigration } from "../../src/features/deployment/docker/plan/forward.ts";
+import { planGroup, planSpace } from "../../src/features/deployment/docker/plan/group.ts";
 import { Sim } from "../support/sim.ts";
 
 const SOCKET = "/var/run/docker.sock";

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { DockerSurvey, FromDocker } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { planCertificates } from "../../src/features/docker/certificates.ts";
-import { checkDockerConflicts, guardQuery } from "../../src/features/docker/guard.ts";
-import { MigrationDraft } from "../../src/features/docker/plan/draft.ts";
-import { planMigration } from "../../src/features/docker/plan/forward.ts";
-import { planSpace } from "../../src/features/docker/plan/group.ts";
+import { planCertificates } from "../../src/features/deployment/docker/certificates.ts";
+import { checkDockerConflicts, guardQuery } from "../../src/features/deployment/docker/guard.ts";
+import { MigrationDraft } from "../../src/features/deployment/docker/plan/draft.ts";
+import { planMigration } from "../../src/features/deployment/docker/plan/forward.ts";
+import { planSpace } from "../../src/features/deployment/docker/plan/group.ts";
 import { Sim } from "../support/sim.ts";
 
 type Fields = Parameters<typeof DockerSurvey.fromPartial>[0];

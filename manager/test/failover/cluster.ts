@@ -7,7 +7,7 @@ import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
-import { type FailoverGroup, failoverGroups } from "../../src/features/failover/policy.ts";
+import { type FailoverGroup, failoverGroups } from "../../src/features/data/failover/policy.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

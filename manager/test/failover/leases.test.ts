@@ -6,10 +6,10 @@ import { OperationVolume, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts"
 import { write } from "@creel/shared/kind";
 import { FAILOVERS, LEASES } from "@creel/shared/kinds/failover";
 import type { ManagerContext } from "../../src/feature.ts";
-import { LeaseGranter } from "../../src/features/failover/grants.ts";
-import { failoverGroups } from "../../src/features/failover/policy.ts";
-import { leaseWrites } from "../../src/features/failover/records.ts";
-import { revocationOf } from "../../src/features/failover/revocation.ts";
+import { LeaseGranter } from "../../src/features/data/failover/grants.ts";
+import { failoverGroups } from "../../src/features/data/failover/policy.ts";
+import { leaseWrites } from "../../src/features/data/failover/records.ts";
+import { revocationOf } from "../../src/features/data/failover/revocation.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { FailoverCluster, MINUTE, PROTECTED, SYNCHRONOUS } from "./cluster.ts";
 

@@ -5,8 +5,8 @@ import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { BackupRecord, Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_RECORDS, LOG_STREAMS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { nextStep } from "../../src/features/failover/next-step.ts";
-import { excessLoss, promotionOf } from "../../src/features/failover/restore.ts";
+import { nextStep } from "../../src/features/data/failover/next-step.ts";
+import { excessLoss, promotionOf } from "../../src/features/data/failover/restore.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { CONTINUOUS, FailoverCluster, MINUTE, PROTECTED, SYNCHRONOUS } from "./cluster.ts";
 

@@ -6,7 +6,7 @@ import { type Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { newLineage, withGeneration } from "@creel/shared/lineage";
-import { KeptCopyController } from "../../src/features/kept-copies/controller.ts";
+import { KeptCopyController } from "../../src/features/data/kept-copies/controller.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { Sim } from "../support/sim.ts";

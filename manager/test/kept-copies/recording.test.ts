@@ -6,10 +6,10 @@ import { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import { PREVIEWS } from "@creel/shared/kinds/previews";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { RetainedResources } from "../../src/dispatcher/retained-resources.ts";
-import { KeptCopyController } from "../../src/features/kept-copies/controller.ts";
-import { keptCopies } from "../../src/features/kept-copies/feature.ts";
-import { keptCopiesIn, laterVolumeProblems } from "../../src/features/kept-copies/report.ts";
-import { adoptVolume } from "../../src/features/volumes/requests.ts";
+import { KeptCopyController } from "../../src/features/data/kept-copies/controller.ts";
+import { keptCopies } from "../../src/features/data/kept-copies/feature.ts";
+import { keptCopiesIn, laterVolumeProblems } from "../../src/features/data/kept-copies/report.ts";
+import { adoptVolume } from "../../src/features/data/volumes/requests.ts";
 import { DataCluster } from "../support/data-cluster.ts";
 import { aNode, putNode } from "../support/specs.ts";
 

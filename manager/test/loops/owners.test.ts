@@ -6,8 +6,8 @@ import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/features/users/checks.ts";
-import { checkNewStacks, revokeImageClaims } from "../../src/features/users/names.ts";
+import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/features/base/users/checks.ts";
+import { checkNewStacks, revokeImageClaims } from "../../src/features/base/users/names.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aSecret, aServiceSpec, aTaskSpec, putNetwork, putSecret } from "../support/specs.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Availability, NodeState, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { adoptVolume } from "../../src/features/volumes/requests.ts";
+import { adoptVolume } from "../../src/features/data/volumes/requests.ts";
 import { isFinished, isWanted } from "../../src/state/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";

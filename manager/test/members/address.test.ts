@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
-import { memberProblems } from "../../src/features/members/describe.ts";
-import { listRoutes } from "../../src/features/sites/list.ts";
+import { listRoutes } from "../../src/features/network/sites/list.ts";
+import { memberProblems } from "../../src/features/services/members/describe.ts";
 import { fullChange, isLive } from "../../src/state/store/mod.ts";
 import { MemberSim } from "./support.ts";
 

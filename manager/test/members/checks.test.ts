@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withMembers } from "@creel/shared/members";
-import { admit } from "../../src/features/policy/admission.ts";
+import { admit } from "../../src/features/services/policy/admission.ts";
 import { aService, aServiceSpec } from "../support/specs.ts";
 
 const labels = { "creel.members": "true" };

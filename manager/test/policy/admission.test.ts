@@ -3,8 +3,8 @@ import { droppedBy } from "@creel/shared/dropped-isolation";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { labelsFor } from "@creel/shared/service-facts";
 import type { RequestContext } from "../../src/control/proposal.ts";
-import { admitLabelNames } from "../../src/features/policy/admission.ts";
-import { deploy } from "../../src/features/stacks/requests.ts";
+import { deploy } from "../../src/features/deployment/stacks/requests.ts";
+import { admitLabelNames } from "../../src/features/services/policy/admission.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 
 const STACK = { "com.docker.stack.namespace": "s" };

@@ -3,16 +3,16 @@ import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { policyOf, type StackContext } from "@creel/shared/policy";
 import { STACK_LABEL } from "@creel/shared/stack";
-import { instancesNamed } from "../../src/features/backups/inventory.ts";
-import { dumpOf, ownScheduleOf } from "../../src/features/backups/labels.ts";
-import { failoverGroups } from "../../src/features/failover/policy.ts";
-import { admit } from "../../src/features/policy/admission.ts";
+import { failoverGroups } from "../../src/features/data/failover/policy.ts";
+import { standbyGroups } from "../../src/features/data/standby/groups.ts";
+import { admit } from "../../src/features/services/policy/admission.ts";
 import {
   ineffectiveInDeployment,
   ineffectiveInService,
   ineffectiveRisks,
-} from "../../src/features/policy/ineffective.ts";
-import { standbyGroups } from "../../src/features/standby/groups.ts";
+} from "../../src/features/services/policy/ineffective.ts";
+import { instancesNamed } from "../../src/features/volume-inventory/instances.ts";
+import { dumpOf, ownScheduleOf } from "../../src/features/volume-inventory/labels.ts";
 import { Sim } from "../support/sim.ts";
 
 type Fields = Parameters<typeof ServiceSpec.fromPartial>[0];

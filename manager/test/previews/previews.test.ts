@@ -12,9 +12,9 @@ import { STACK_ENV } from "@creel/shared/kinds/stack-env";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { DetectedProblem } from "../../src/diagnostics/causes/problem.ts";
 import { aliasNames } from "../../src/dispatcher/aliases.ts";
-import { Decider } from "../../src/features/alerts/decide.ts";
-import { backedUpInstances } from "../../src/features/backups/inventory.ts";
-import { PREVIEW_REMOVAL } from "../../src/features/previews/removal.ts";
+import { PREVIEW_REMOVAL } from "../../src/features/deployment/previews/removal.ts";
+import { Decider } from "../../src/features/operations/alerts/decide.ts";
+import { backedUpInstances } from "../../src/features/volume-inventory/instances.ts";
 import { removeFromNodes } from "../procedures/support.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import type { Clock } from "@creel/shared";
 import type { Procedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
-import type { StepIo } from "../../src/features/procedures/procedure.ts";
-import { procedureController } from "../../src/features/procedures/workflow.ts";
-import { REMOVAL } from "../../src/features/removals/steps.ts";
+import type { StepIo } from "../../src/features/base/procedures/procedure.ts";
+import { procedureController } from "../../src/features/base/procedures/workflow.ts";
+import { REMOVAL } from "../../src/features/deployment/removals/steps.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import type { Cluster } from "../stacks/cluster.ts";
 

@@ -9,13 +9,13 @@ import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
-import type { Progress, StepIo, Turn } from "../../src/features/procedures/procedure.ts";
+import type { Progress, StepIo, Turn } from "../../src/features/base/procedures/procedure.ts";
 import {
   awaitReports,
   endOperations,
   listVolumes,
   removeVolumes,
-} from "../../src/features/removals/volumes.ts";
+} from "../../src/features/deployment/removals/volumes.ts";
 import { putVolume } from "../../src/state/locations/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";

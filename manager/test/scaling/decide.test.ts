@@ -9,7 +9,7 @@ import {
   isUrgent,
   type Reading,
   type ScaleStatus,
-} from "../../src/features/scaling/load/decide.ts";
+} from "../../src/features/services/scaling/load/decide.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
 const MINUTE = 60_000;

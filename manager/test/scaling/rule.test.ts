@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type PolicySpec, policyOf } from "@creel/shared/policy";
-import { admit } from "../../src/features/policy/admission.ts";
+import { admit } from "../../src/features/services/policy/admission.ts";
 import { aService, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 const ruleOf = (spec: PolicySpec) => policyOf(spec).wantedScaling;

@@ -6,7 +6,7 @@ import { FEATURES } from "../../src/all-features.ts";
 import { eventsOf } from "../../src/diagnostics/events.ts";
 import { serviceHealth } from "../../src/diagnostics/status/services.ts";
 import { whyService } from "../../src/diagnostics/why/service.ts";
-import { LoadScaler } from "../../src/features/scaling/load/controller.ts";
+import { LoadScaler } from "../../src/features/services/scaling/load/controller.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { replicasIn, withReplicas } from "../../src/state/feature-state/scaling-rule.ts";
 import { Cluster, service } from "../stacks/cluster.ts";

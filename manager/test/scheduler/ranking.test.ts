@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Availability, ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { serviceChecks } from "../../src/features/checklist/services.ts";
+import { serviceChecks } from "../../src/features/operations/checklist/services.ts";
 import { planMoves } from "../../src/orchestration/scheduler/mod.ts";
 import { service } from "../stacks/cluster.ts";
 import { ServiceCluster } from "../support/service-cluster.ts";

@@ -9,7 +9,7 @@ import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { why } from "../../src/diagnostics/why/why.ts";
-import { serviceChecks } from "../../src/features/checklist/services.ts";
+import { serviceChecks } from "../../src/features/operations/checklist/services.ts";
 import { LEFT } from "../../src/state/store/mod.ts";
 import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";

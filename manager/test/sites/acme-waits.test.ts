@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { AcmeError } from "../../src/features/sites/acme/client.ts";
-import { failureOf, mayOrderAnyway } from "../../src/features/sites/acme/failure.ts";
-import { checkName } from "../../src/features/sites/name-check.ts";
-import type { Web } from "../../src/features/sites/web.ts";
+import { AcmeError } from "../../src/features/network/sites/acme/client.ts";
+import { failureOf, mayOrderAnyway } from "../../src/features/network/sites/acme/failure.ts";
+import { checkName } from "../../src/features/network/sites/name-check.ts";
+import type { Web } from "../../src/features/network/sites/web.ts";
 
 const [MINUTE, HOUR, NOW] = [60_000, 3_600_000, 1_800_000_000_000];
 const directory = "https://ca.internal/dir";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { parseCertificate } from "../../src/features/sites/secrets.ts";
+import { parseCertificate } from "../../src/features/network/sites/secrets.ts";
 
 const DAY = 24 * 3_600_000;
 

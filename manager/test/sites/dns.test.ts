@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { isCaRejection } from "../../src/features/sites/acme/failure.ts";
-import { legoError } from "../../src/features/sites/acme/lego.ts";
-import { checkDnsProvider } from "../../src/features/sites/acme/providers.ts";
-import { dnsDomainOf } from "../../src/features/sites/dns-domains.ts";
+import { isCaRejection } from "../../src/features/network/sites/acme/failure.ts";
+import { legoError } from "../../src/features/network/sites/acme/lego.ts";
+import { checkDnsProvider } from "../../src/features/network/sites/acme/providers.ts";
+import { dnsDomainOf } from "../../src/features/network/sites/dns-domains.ts";
 
 describe("orders by DNS", () => {
   const domain = DnsDomain.fromPartial({ provider: "duckdns", environment: { DUCKDNS_TOKEN: "a+b/c" } });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
-import { changeBefore } from "../../src/features/sites/last-change.ts";
+import { changeBefore } from "../../src/features/network/sites/last-change.ts";
 import { service } from "../stacks/cluster.ts";
 import { ListeningCluster } from "../support/listening-cluster.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
-import { RoutingTable } from "../../src/features/sites/table.ts";
+import { RoutingTable } from "../../src/features/network/sites/table.ts";
 import { fullChange } from "../../src/state/store/mod.ts";
 import { Cluster } from "../status/support.ts";
 import { proposalFor } from "../support/requests.ts";

@@ -10,7 +10,7 @@ import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
 import { affectsRetainedResources, RetainedResources } from "../../src/dispatcher/retained-resources.ts";
-import { sleepCauses } from "../../src/features/sleep/why.ts";
+import { sleepCauses } from "../../src/features/services/sleep/why.ts";
 import { DryRun } from "../../src/leader/plan/dry-run.ts";
 import { ChangePlan } from "../../src/leader/plan/plan.ts";
 import { servingTasks } from "../../src/state/feature-state/mod.ts";

@@ -4,7 +4,7 @@ import { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import { write } from "@creel/shared/kind";
 import { DEFAULT_LIFETIME_MS, PREVIEWS } from "@creel/shared/kinds/previews";
 import { WAKE_LEASES } from "@creel/shared/kinds/sleep";
-import { unlessLeased } from "../../src/features/sleep/leases.ts";
+import { unlessLeased } from "../../src/features/services/sleep/leases.ts";
 import {
   deployed,
   follower,

@@ -8,8 +8,8 @@ import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import type { RaftStatus } from "node-raft-server";
 import { FEATURES } from "../../src/all-features.ts";
 import { replicaStatusOf } from "../../src/diagnostics/causes/replicas.ts";
-import { scaledOf, setReplicas } from "../../src/features/scaling/replicas.ts";
-import { deploymentProblems } from "../../src/features/stacks/status.ts";
+import { deploymentProblems } from "../../src/features/deployment/stacks/status.ts";
+import { scaledOf, setReplicas } from "../../src/features/services/scaling/replicas.ts";
 import { ChangePlan } from "../../src/leader/plan/plan.ts";
 import { type CanaryCluster, holding, shop } from "./canary-cluster.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
-import { judgeCanary } from "../../src/features/stacks/probes/canary-judge.ts";
+import { judgeCanary } from "../../src/features/deployment/stacks/probes/canary-judge.ts";
 
 const CHECK_SECONDS = 10;
 const WINDOW_CHECKS = 600 / CHECK_SECONDS;

@@ -4,7 +4,7 @@ import { CanaryCounts } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { canaryLinks, isHolding, toCanary } from "@creel/shared/kinds/canary";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { verdictOf } from "../../src/diagnostics/causes/verdict.ts";
-import { isChanging } from "../../src/features/scaling/spare-replicas.ts";
+import { isChanging } from "../../src/features/services/scaling/spare-replicas.ts";
 import { canarySplit, servingTasks } from "../../src/state/feature-state/mod.ts";
 import { isLive } from "../../src/state/store/mod.ts";
 import { CanaryCluster, holding, type Options, STACK, shop } from "./canary-cluster.ts";

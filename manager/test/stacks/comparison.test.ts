@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { Comparison } from "../../src/features/stacks/probes/comparison.ts";
-import { compareVisits } from "../../src/features/stacks/probes/visits.ts";
+import { Comparison } from "../../src/features/deployment/stacks/probes/comparison.ts";
+import { compareVisits } from "../../src/features/deployment/stacks/probes/visits.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
 

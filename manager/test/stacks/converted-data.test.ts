@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { deploymentProblems } from "../../src/features/stacks/status.ts";
+import { deploymentProblems } from "../../src/features/deployment/stacks/status.ts";
 import { hasFailed } from "../../src/state/store/mod.ts";
 import { Cluster, service } from "./cluster.ts";
 import { ProbedCluster, site } from "./probed-cluster.ts";

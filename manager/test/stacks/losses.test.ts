@@ -3,9 +3,9 @@ import { ConfigReference } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { Deploy, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded, stackValue } from "@creel/shared/kinds/deployment";
-import { removalsOf } from "../../src/features/removals/requests.ts";
-import { findLosses } from "../../src/features/stacks/losses/find.ts";
-import type { ComparedStack } from "../../src/features/stacks/losses/stack.ts";
+import { removalsOf } from "../../src/features/deployment/removals/requests.ts";
+import { findLosses } from "../../src/features/deployment/stacks/losses/find.ts";
+import type { ComparedStack } from "../../src/features/deployment/stacks/losses/stack.ts";
 import { Cluster } from "./cluster.ts";
 
 interface Keys {

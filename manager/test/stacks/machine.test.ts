@@ -3,7 +3,7 @@ import {
   decide,
   type Failure,
   type StackConditions,
-} from "../../src/features/stacks/deployments/decision.ts";
+} from "../../src/features/deployment/stacks/deployments/decision.ts";
 import {
   type Capacity,
   type Conditions,
@@ -11,7 +11,7 @@ import {
   planForPhase,
   type State,
   transition,
-} from "../../src/features/stacks/rollout/machine.ts";
+} from "../../src/features/deployment/stacks/rollout/machine.ts";
 
 const fault = (text: string) => ({ code: "exited", text }) as const;
 const [regression, stuck, timedOut, urgent, fatal] = [

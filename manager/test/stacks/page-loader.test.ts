@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { Answer } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { INTERVAL_MS, PageLoader, type Site } from "../../src/features/stacks/probes/page.ts";
+import { INTERVAL_MS, PageLoader, type Site } from "../../src/features/deployment/stacks/probes/page.ts";
 import { HandClock } from "../support/hand-clock.ts";
 
 /** Takes two baselines of one page at once. Returns the status of each, and how many pauses it waited for. */

@@ -9,8 +9,8 @@ import {
   type Visits,
 } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
-import { probes } from "../../src/features/stacks/probes/controller.ts";
-import type { ProbeClient } from "../../src/features/stacks/probes/nodes.ts";
+import { probes } from "../../src/features/deployment/stacks/probes/controller.ts";
+import type { ProbeClient } from "../../src/features/deployment/stacks/probes/nodes.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import { servingTasks } from "../../src/state/feature-state/mod.ts";
 import { awaitsPorts, isLive, type TaskRecord } from "../../src/state/store/mod.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { SiteVisits } from "../../src/features/stacks/probes/site-visits.ts";
+import { SiteVisits } from "../../src/features/deployment/stacks/probes/site-visits.ts";
 
 describe("the first errors of a site's visitors", () => {
   for (const [then, requests, errors, kind] of [

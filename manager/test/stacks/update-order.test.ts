@@ -4,8 +4,8 @@ import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts"
 import { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
-import { runningStack } from "../../src/features/stacks/losses/check.ts";
-import { findLosses } from "../../src/features/stacks/losses/find.ts";
+import { runningStack } from "../../src/features/deployment/stacks/losses/check.ts";
+import { findLosses } from "../../src/features/deployment/stacks/losses/find.ts";
 import { Cluster, service } from "./cluster.ts";
 
 /** A mount, and the directory that a task really writes to through it. */

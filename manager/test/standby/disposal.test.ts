@@ -4,9 +4,9 @@ import type { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { newLineage } from "@creel/shared/lineage";
 import type { ManagerContext } from "../../src/feature.ts";
-import { StandbyController } from "../../src/features/standby/controller.ts";
-import { confirmDeletion, type Disposal, disposalOf } from "../../src/features/standby/disposal.ts";
-import { standbyGroups } from "../../src/features/standby/groups.ts";
+import { StandbyController } from "../../src/features/data/standby/controller.ts";
+import { confirmDeletion, type Disposal, disposalOf } from "../../src/features/data/standby/disposal.ts";
+import { standbyGroups } from "../../src/features/data/standby/groups.ts";
 import { DataCluster, generation, lineageAt } from "../support/data-cluster.ts";
 
 const STANDBY = { "creel.standby": "1m" };

@@ -19,10 +19,14 @@ import {
 import { DASHBOARD_ID, DASHBOARDS } from "@creel/shared/kinds/dashboard";
 import type { NodeConnector } from "@creel/shared/tls";
 import { NO_PROXIES } from "../../src/cluster/outbound.ts";
-import { Alerts } from "../../src/features/alerts/alerts.ts";
-import { DirectAlerts } from "../../src/features/alerts/direct.ts";
-import { alertMessage, webhookRequest } from "../../src/features/alerts/formats.ts";
-import { type CallWebhook, type WebhookFailure, webhookCaller } from "../../src/features/alerts/webhook.ts";
+import { Alerts } from "../../src/features/operations/alerts/alerts.ts";
+import { DirectAlerts } from "../../src/features/operations/alerts/direct.ts";
+import { alertMessage, webhookRequest } from "../../src/features/operations/alerts/formats.ts";
+import {
+  type CallWebhook,
+  type WebhookFailure,
+  webhookCaller,
+} from "../../src/features/operations/alerts/webhook.ts";
 import { ControllerRunner } from "../../src/orchestration/controllers/runner.ts";
 import type { FailureTracker } from "../../src/orchestration/loops/isolation.ts";
 import { HandClock } from "../support/hand-clock.ts";

@@ -10,7 +10,7 @@ import { PUBLISHED_HOSTS } from "@creel/shared/kinds/dns";
 import { HTTP_SETTINGS, SINGLETON_ID } from "@creel/shared/kinds/routes";
 import { FEATURES } from "../../src/all-features.ts";
 import { risksOf } from "../../src/diagnostics/status/risks.ts";
-import { defaultConfig } from "../../src/features/backups/settings.ts";
+import { defaultConfig } from "../../src/features/volume-inventory/backup-settings.ts";
 import { putCluster } from "../../src/orchestration/loops/actions.ts";
 import { Cluster, service } from "../stacks/cluster.ts";
 import { aNode, putNode } from "../support/specs.ts";

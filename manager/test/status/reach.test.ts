@@ -4,13 +4,13 @@ import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_problems.ts";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
-import { FailureHistory } from "../../src/features/connectivity/failure-history.ts";
+import { FailureHistory } from "../../src/features/network/connectivity/failure-history.ts";
 import {
   type ConnectivityFailure,
   cutOffNodes,
   networkFailures,
-} from "../../src/features/connectivity/failures.ts";
-import { type ProbeRound, reportOf } from "../../src/features/connectivity/prober.ts";
+} from "../../src/features/network/connectivity/failures.ts";
+import { type ProbeRound, reportOf } from "../../src/features/network/connectivity/prober.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
 

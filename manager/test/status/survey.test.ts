@@ -3,7 +3,7 @@ import type { Logger } from "@creel/shared";
 import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { ConnectivityProber } from "../../src/features/connectivity/prober.ts";
+import { ConnectivityProber } from "../../src/features/network/connectivity/prober.ts";
 import type { StoreView } from "../../src/state/store/mod.ts";
 import { HandClock } from "../support/hand-clock.ts";
 

@@ -28,8 +28,8 @@ import {
 } from "@creel/shared/kinds/backups";
 import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { newLineage, withGeneration } from "@creel/shared/lineage";
-import { instancesNamed } from "../../src/features/backups/inventory.ts";
-import type { VolumeInstance } from "../../src/features/backups/volume-instance.ts";
+import { instancesNamed } from "../../src/features/volume-inventory/instances.ts";
+import type { VolumeInstance } from "../../src/features/volume-inventory/volume-instance.ts";
 import type { ControllerContext } from "../../src/orchestration/controllers/controller.ts";
 import type { ChangeSet, StoreView } from "../../src/state/store/mod.ts";
 import { HandClock } from "./hand-clock.ts";

@@ -4,8 +4,8 @@ import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { write } from "@creel/shared/kind";
 import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { failureRows } from "@creel/shared/node-failure";
-import { allInstances } from "../../src/features/backups/inventory.ts";
-import { impactOf } from "../../src/features/what-if/impact.ts";
+import { impactOf } from "../../src/features/operations/what-if/impact.ts";
+import { allInstances } from "../../src/features/volume-inventory/instances.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

@@ -1,4 +1,4 @@
-// The parts of the check for losses that removals share with deployments. manager/src/features/stacks/losses has the rest.
+// The parts of the check for losses that removals share with deployments. manager/src/features/deployment/stacks/losses has the rest.
 import type { Loss as ApiLoss } from "../api/stacks.ts";
 import { CreelError } from "../errors/error.ts";
 import type { RemoveStack } from "../gen/creel/cluster/v1/procedures.ts";

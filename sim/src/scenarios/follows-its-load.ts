@@ -129,7 +129,7 @@ export const followsItsLoad: Scenario = {
 
     const period = world.randomInt(20_000, 50_000);
     load.need = (now) => 6 + 4 * Math.sin((2 * Math.PI * now) / period);
-    // Scaling keeps replicas for the highest median of USUAL_MS (manager/src/features/scaling/load/decide.ts). If
+    // Scaling keeps replicas for the highest median of USUAL_MS (manager/src/features/services/scaling/load/decide.ts). If
     // the wave's period is barely longer than that, each median is the wave's midpoint.
     const fewest = period < 25_000 ? 6 : 7;
     const isTooFew = (change: ScaleChange): boolean => isDown(change) && change.to < fewest;

@@ -9,12 +9,12 @@ export interface MutatedModule {
   tests: string[];
 }
 
-const BACKUPS = "manager/src/features/backups";
+const BACKUPS = "manager/src/features/data/backups";
 const DASHBOARD = "dashboard/server";
-const FAILOVER = "manager/src/features/failover";
+const FAILOVER = "manager/src/features/data/failover";
 const ROLES = "api/src/roles";
 const ROLE_TESTS = "api/test/roles";
-const STANDBY = "manager/src/features/standby";
+const STANDBY = "manager/src/features/data/standby";
 const UPDATER = "manager/src/orchestration/loops/updater";
 
 const inFolder = (folder: string, ...names: string[]): string[] =>
@@ -26,7 +26,7 @@ export const MODULES: Record<string, MutatedModule> = {
   "backup-retention": {
     sources: [
       "worker/src/volumes/expired-snapshots.ts",
-      "manager/src/features/volume-operations/repository.ts#pruneRequest",
+      "manager/src/features/data/volume-operations/repository.ts#pruneRequest",
     ],
     tests: ["worker/test/retention.test.ts", "manager/test/backups/prune.test.ts"],
   },
@@ -38,7 +38,7 @@ export const MODULES: Record<string, MutatedModule> = {
     tests: ["worker/test/retention.test.ts"],
   },
   "volume-removal": {
-    sources: ["manager/src/features/removals/volumes.ts", "shared/src/owners/stack-volumes.ts"],
+    sources: ["manager/src/features/deployment/removals/volumes.ts", "shared/src/owners/stack-volumes.ts"],
     tests: ["manager/test/procedures/volume-removal.test.ts", "manager/test/procedures/removals.test.ts"],
   },
   "failover-leases": {
@@ -115,7 +115,14 @@ export const MODULES: Record<string, MutatedModule> = {
   },
   "kept-copies": {
     sources: [
-      ...inFolder("manager/src/features/kept-copies", "rules", "controller", "discover", "feature", "steps"),
+      ...inFolder(
+        "manager/src/features/data/kept-copies",
+        "rules",
+        "controller",
+        "discover",
+        "feature",
+        "steps",
+      ),
       "manager/src/state/locations/kept-copies.ts",
     ],
     tests: testsIn("manager/test/kept-copies", "lifecycle", "controller"),

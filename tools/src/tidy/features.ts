@@ -1,18 +1,20 @@
+import { basename } from "node:path";
 import type { Source } from "./files.ts";
 
 const MANAGER = "manager/src/";
 
 /** Features that no other folder imports, each with the files that may read its stored kinds. The first one is the way for all others. */
 const CLOSED: Record<string, string[]> = {
-  sleep: ["state/feature-state/sleep-state.ts"],
-  previews: ["state/feature-state/preview-state.ts"],
+  "services/sleep": ["state/feature-state/sleep-state.ts"],
+  "deployment/previews": ["state/feature-state/preview-state.ts"],
 };
 
 /** Checks that these features stay in their folders. */
 export function checkClosedFeatures(files: Source[]): string[] {
-  return Object.entries(CLOSED).flatMap(([name, readers]) => {
-    const allowed = [`features/${name}/`, ...readers, "all-features.ts"].map((path) => MANAGER + path);
-    const use = new RegExp(`from "(@creel/shared/kinds/${name}"|[./]+/(features/)?${name}/)`);
+  return Object.entries(CLOSED).flatMap(([folder, readers]) => {
+    const name = basename(folder);
+    const allowed = [`features/${folder}/`, ...readers, "all-features.ts"].map((path) => MANAGER + path);
+    const use = new RegExp(`from "(@creel/shared/kinds/${name}"|[./]+/(features/)?(${folder}|${name})/)`);
     return files
       .filter(({ path }) => path.startsWith(MANAGER) && !allowed.some((each) => path.startsWith(each)))
       .filter(({ text }) => use.test(text))

@@ -1,7 +1,7 @@
 import { typeScriptImports } from "./cycles.ts";
 import type { Source } from "./files.ts";
 
-/** The entries of each folder, lowest first. The workspace's README has the same table. */
+/** The entries of each folder, lowest first. The README of the workspace, or of the folder, has the same table. */
 export const LAYERS: Record<string, string[]> = {
   "manager/src/": [
     "state/",
@@ -18,6 +18,15 @@ export const LAYERS: Record<string, string[]> = {
     "all-features.ts",
     "manager.ts",
     "mod.ts",
+  ],
+  "manager/src/features/": [
+    "base/",
+    "volume-inventory/",
+    "data/",
+    "network/",
+    "services/",
+    "deployment/",
+    "operations/",
   ],
   "shared/src/": [
     "built-ins.d.ts",

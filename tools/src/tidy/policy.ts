@@ -8,7 +8,7 @@ const EDITORS =
   /^cli\/src\/(policy\.ts|init\/|traefik\/|environments\/|commands\/(route\/convert|service\/scale-rule)\.ts|compose\/convert\/jobs\.ts)/;
 /** They use a label's name as a message, and as a stored key. */
 const MENTIONS: Record<string, string> = {
-  "manager/src/features/backups/labels.ts": "creel.backup.exclude",
+  "manager/src/features/volume-inventory/labels.ts": "creel.backup.exclude",
   "manager/src/state/locations/directories.ts": "creel.run",
 };
 const SERVICE_LABELS = Object.keys(LABELS).filter((name) => rowOf(name, {})?.on?.includes("service") ?? true);

@@ -1,0 +1,141 @@
+// The steps that remove a stack's volumes.
+import { messageOf } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { DoomedVolume, type StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
+import {
+  createdOn,
+  forgetCopies,
+  isActive,
+  operationsIn,
+  replacesData,
+  stateOf,
+} from "../../../state/locations/mod.ts";
+import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
+import { nodeName } from "../../../state/task-texts.ts";
+import type { Progress, StepIo, Turn } from "../../base/procedures/procedure.ts";
+import { abortOperation } from "../../volume-inventory/operations.ts";
+import { runVolumeStep } from "../../volume-inventory/steps.ts";
+
+/** How long a node may take to remove the containers that have a volume. */
+const IN_USE_MS = 60_000;
+const REMOVE_TIMEOUT_MS = 3_600_000;
+const REPORT_MS = 15_000;
+
+/** Cancels the moves and restores that would bring a volume back, and lets backups finish. */
+export function endOperations(
+  { view, procedure, data: { selection }, now }: Turn<StackRemoval>,
+  declared: string[] = [],
+): Progress<StackRemoval> {
+  const stack = procedure.subject;
+  const others = otherUsers(view, stack);
+  const isOwn = (name: string): boolean => {
+    if (others.has(name) || selection?.kept.includes(name)) return false;
+    if (selection?.limited && !selection.allowed.includes(name)) return false;
+    const owners = ownersOf(view, { kind: "volume", name });
+    return owners.length > 0 ? owners.includes(stack) : declared.includes(name);
+  };
+  const operations = operationsIn(view).filter(
+    (each) => isActive(each) && each.volumes.some(({ name }) => isOwn(name)),
+  );
+  if (!operations[0]) return {};
+  return {
+    waiting: `waiting for operation ${operations[0].id}`,
+    writes: operations
+      .filter((each) => replacesData(each) || !selection)
+      .flatMap((each) => abortOperation(each, "its stack was removed", now)),
+  };
+}
+
+/** The volumes that the removal would delete now. */
+export function selectedVolumes({
+  view,
+  procedure,
+  data,
+}: Turn<StackRemoval>): { name: string; node: Node }[] {
+  return data.selection ? removableVolumes(view, procedure.subject, data.selection).volumes : [];
+}
+
+/** Freezes the list of volumes to delete, so that volumes created later are safe. */
+export function listVolumes(turn: Turn<StackRemoval>): Progress<StackRemoval> {
+  const volumes = selectedVolumes(turn).map(({ name, node }) =>
+    DoomedVolume.fromPartial({ name, nodeId: node.id, createdAt: createdOn(node, name) }),
+  );
+  return { data: { volumes } };
+}
+
+function isReported(view: StoreView, { name, nodeId, createdAt }: DoomedVolume): boolean {
+  const node = view.node(nodeId);
+  return node !== undefined && createdOn(node, name) === createdAt;
+}
+
+/** Deletes the volumes on their nodes, waiting for nodes that are down. */
+export async function removeVolumes(
+  { view, procedure, data, now }: Turn<StackRemoval>,
+  { peers, signal }: StepIo,
+): Promise<Progress<StackRemoval>> {
+  const others = otherUsers(view, procedure.subject);
+  const textOf = ({ name, nodeId }: DoomedVolume) => `volume ${name} on ${nodeName(view, nodeId)}`;
+  const errors: string[] = [];
+  const remove = async (volume: DoomedVolume): Promise<DoomedVolume> => {
+    const node = view.node(volume.nodeId);
+    if (volume.removed || !node || !isReady(node)) return { ...volume, failingSince: 0 };
+    try {
+      const step = { $case: "removeVolume", value: volume.name } as const;
+      await runVolumeStep(peers, node, step, { signal, timeoutMs: REMOVE_TIMEOUT_MS });
+      return { ...volume, removed: true, failingSince: 0 };
+    } catch (error) {
+      errors.push(`failed to remove ${textOf(volume)}: ${messageOf(error)}`);
+      return { ...volume, failingSince: volume.failingSince || now };
+    }
+  };
+  const present = data.volumes.filter((each) => isReported(view, each));
+  const volumes = await Promise.all(present.filter(({ name }) => !others.has(name)).map(remove));
+  const progress = {
+    data: { volumes },
+    notes: volumes.filter(({ removed }) => removed).map((each) => `Removing ${textOf(each)}`),
+    warnings: present.flatMap(({ name }) =>
+      others.has(name) ? `volume ${name} stays: ${others.get(name)}` : [],
+    ),
+  };
+  const left = volumes.filter(({ removed }) => !removed);
+  if (left.length === 0) return progress;
+  if (left.some(({ failingSince }) => failingSince > 0 && now > failingSince + IN_USE_MS))
+    return { ...progress, failure: errors.sort().join("\n") };
+  const nodes = [...new Set(left.map(({ nodeId }) => nodeName(view, nodeId)))].join(", ");
+  return {
+    ...progress,
+    waiting: errors.sort()[0] ?? `waiting for ${nodes} to come back`,
+    stalled: left.every(({ nodeId }) => isDown(view.node(nodeId))),
+  };
+}
+
+/** Until a node reports a volume as gone, the next deployment would expect its data there. */
+export function awaitReports(turn: Turn<StackRemoval>): Progress<StackRemoval> {
+  const { view, procedure, data, now } = turn;
+  const isPending =
+    now < procedure.stepSince + REPORT_MS && data.volumes.some((each) => isReported(view, each));
+  return isPending ? { waiting: "waiting for the nodes to confirm" } : forgetLostVolumes(turn);
+}
+
+/** Ends the records of the stack's lost volumes, as on a removed node. A new stack of its name would wait for their data. */
+function forgetLostVolumes({
+  view,
+  procedure,
+  data: { selection },
+}: Turn<StackRemoval>): Progress<StackRemoval> {
+  if (!selection) return {};
+  const others = otherUsers(view, procedure.subject);
+  const used = view.of(STACK_RECORDS).get(procedure.subject)?.volumes ?? [];
+  const isRemovable = (name: string): boolean =>
+    (selection.declared.includes(name) || used.includes(name)) &&
+    !selection.kept.includes(name) &&
+    !others.has(name) &&
+    (!selection.limited || selection.allowed.includes(name));
+  const actions = forgetCopies(
+    view,
+    (name, copy) => isRemovable(name) && stateOf(view, name, copy) !== "present",
+  );
+  return actions.length > 0 ? { actions } : {};
+}

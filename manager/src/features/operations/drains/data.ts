@@ -1,0 +1,71 @@
+// Finds the service data on a node, and moves its volumes to other nodes.
+
+import { isWithin } from "@creel/shared/data-files";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { policyOf } from "@creel/shared/policy";
+import { isActive, operationsIn, replacementText, replacesData } from "../../../state/locations/mod.ts";
+import { isAwaited, isPerNode, type StoreView, stackOf } from "../../../state/store/mod.ts";
+import type { Progress, Turn } from "../../base/procedures/procedure.ts";
+import { allRecordedInstances, isPerNodeInstance } from "../../volume-inventory/instances.ts";
+import { abortOperation, assignOperationIds, moveOf } from "../../volume-inventory/operations.ts";
+
+/** The volumes with the data of services. Those of global services belong to the node. */
+export function movableVolumes(view: StoreView, nodeId: string): string[] {
+  return allRecordedInstances(view)
+    .filter((each) => each.nodeId === nodeId && !isPerNodeInstance(each))
+    .map(({ name }) => name);
+}
+
+/** Describes a service that a host directory pins to the node, if any. Creel does not move directories. */
+export function describePinnedDirectory(view: StoreView, nodeId: string): string | undefined {
+  for (const service of view.services()) {
+    const { name, task } = service.spec;
+    if (isPerNode(service) || policyOf(service.spec).data.isCache) continue;
+    const path = view
+      .of(STACK_RECORDS)
+      .get(stackOf(service) ?? "")
+      ?.paths.filter((each) => isNodeData(each) && [...new Set(Object.values(each.users))].join() === nodeId)
+      .find(({ nodePath }) => task.container.mounts.some(({ source }) => isWithin(nodePath, source)));
+    if (path) return `${name} has its data in ${path.nodePath} there`;
+  }
+  return undefined;
+}
+
+/** Moves the volumes to other nodes, one after the other. */
+export function moveVolumes({ view, data: { request, moveId }, now }: Turn<NodeDrain>): Progress<NodeDrain> {
+  const own = view.of(OPERATIONS).get(moveId);
+  if (own) return followMove(view, own);
+  const other = operationsIn(view).find(
+    (each) =>
+      isActive(each) && replacesData(each) && [each.fromNodeId, each.toNodeId].includes(request.nodeId),
+  );
+  if (other) return { waiting: replacementText(view, other) };
+  const [name] = movableVolumes(view, request.nodeId);
+  if (name === undefined) return {};
+  if (view.nodes().some(isAwaited)) return { waiting: "waiting for the nodes to reconnect" };
+  const { ids, writes } = assignOperationIds(view, [moveOf(view, name, { from: request.nodeId }, now)], now);
+  return { waiting: `moving volume ${name}`, writes, data: { moveId: ids[0] } };
+}
+
+function followMove(view: StoreView, move: Operation): Progress<NodeDrain> {
+  const { phase, message, stoppedFor } = move;
+  const names = move.volumes.map(({ name }) => name).join(", ");
+  if (phase === Phase.PHASE_FAILED) return { failure: `${names}: move failed: ${message}` };
+  if (isActive(move)) {
+    const waitsForMember = phase === Phase.PHASE_STOPPING && message !== "";
+    const waiting = message ? `${names}: ${message}` : replacementText(view, move);
+    return { waiting, notes: waitsForMember ? [waiting] : [] };
+  }
+  const downtime = stoppedFor > 0 ? `; its tasks were stopped for ${(stoppedFor / 1000).toFixed(1)} s` : "";
+  return { waiting: "", notes: [`${names}: ${message}${downtime}`], data: { moveId: "" } };
+}
+
+/** Cancels the current move, unless it has begun to switch over. */
+export function cancelMove({ view, data, now }: Turn<NodeDrain>): ObjectWrite[] {
+  const move = view.of(OPERATIONS).get(data.moveId);
+  return move ? abortOperation(move, "it was cancelled", now) : [];
+}
