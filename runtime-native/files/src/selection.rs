@@ -1,11 +1,8 @@
-use std::ffi::{OsStr, OsString};
-use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use creel_confine::Confinement;
-use creel_storage::files::{check_depth, entries};
+use creel_storage::files::{check_depth, sorted_entries};
 use rustix::fs::{AtFlags, FileType, OFlags};
 use rustix::io::Errno;
 
@@ -168,7 +165,7 @@ fn matches_in(
         let failed = |e: std::io::Error| FilesError::path("read", path, e);
         check_depth(path).map_err(failed)?;
         let directory = location.open_directory()?;
-        for (name, kind) in sorted_entries(&directory).map_err(|e| failed(e.into()))? {
+        for (name, kind) in sorted_entries(&directory).map_err(failed)? {
             if !is_wanted(kind) || !part.is_match(&name.to_string_lossy()) {
                 continue;
             }
@@ -183,14 +180,4 @@ fn matches_in(
         }
     }
     Ok(found)
-}
-
-/// The names and types of a directory's entries, sorted by name.
-pub(crate) fn sorted_entries(directory: &OwnedFd) -> rustix::io::Result<Vec<(OsString, FileType)>> {
-    let mut list: Vec<_> = entries(directory)?
-        .into_iter()
-        .map(|(name, kind)| (OsStr::from_bytes(name.as_bytes()).to_owned(), kind))
-        .collect();
-    list.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-    Ok(list)
 }

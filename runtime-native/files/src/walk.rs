@@ -1,16 +1,16 @@
 //! Visits the selected files of a directory.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::os::fd::OwnedFd;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use creel_storage::files::{READ_DIR, check_depth};
-use rustix::fs::{AtFlags, FileType, Mode, Stat};
+use creel_storage::files::{Step, TreeEntry, TreeWalk};
+use rustix::fs::{FileType, Stat};
 
 use crate::error::{FilesError, Result};
 use crate::patterns::{Matched, Patterns};
-use crate::selection::{Filter, Selected, sorted_entries};
+use crate::selection::{Filter, Selected};
 
 /// A file in the selected directory.
 pub(crate) struct Entry<'a> {
@@ -32,41 +32,56 @@ pub(crate) trait Visitor {
 
 /// Visits everything in a selected directory, but not the directory itself.
 pub(crate) fn walk(selected: &Selected, visitor: &mut dyn Visitor) -> Result<()> {
-    let directory = Arc::new(selected.location.open_directory()?);
     let filter = &selected.filter;
     let top = |patterns: Option<&Patterns>| patterns.map(Patterns::top);
     let state = State {
         include: top(filter.include.as_ref()),
         exclude: top(filter.exclude.as_deref()),
     };
-    let mut walk = Walk {
+    let level = Level { state, found: None };
+    let tree = TreeWalk::new(selected.location.open_directory()?, Path::new(""), level)
+        .map_err(|e| FilesError::path("read", &selected.path, e))?;
+    let mut walk = FilteredWalk {
         top: &selected.path,
         filter,
         visitor,
-        levels: Vec::new(),
+        tree,
     };
-    walk.open(directory, state, None)?;
-    while let Some(level) = walk.levels.last_mut() {
-        match level.entries.next() {
-            Some((name, kind)) => walk.entry(name, kind)?,
-            None => walk.close()?,
+    while let Some(step) = walk.tree.step() {
+        match step {
+            Step::Entry(entry) => walk.entry(entry)?,
+            Step::Leave(Level {
+                found: Some(found), ..
+            }) if found.is_entered => {
+                walk.visitor
+                    .leave(&Entry::of(&found.entry, &found.stat), found.is_selected)?;
+            }
+            Step::Leave(_) => {}
         }
     }
     Ok(())
 }
 
-struct Walk<'a> {
+impl<'a> Entry<'a> {
+    fn of(entry: &'a TreeEntry, stat: &'a Stat) -> Self {
+        Self {
+            directory: &entry.directory,
+            name: &entry.name,
+            path: &entry.path,
+            stat,
+        }
+    }
+}
+
+struct FilteredWalk<'a> {
     /// For messages.
     top: &'a Path,
     filter: &'a Filter,
     visitor: &'a mut dyn Visitor,
-    /// The open directories, the top one first. They are on the heap, because a thread's stack is small for deep trees.
-    levels: Vec<Level>,
+    tree: TreeWalk<Level>,
 }
 
 struct Level {
-    directory: Arc<OwnedFd>,
-    entries: std::vec::IntoIter<(OsString, FileType)>,
     state: State,
     /// Where the directory is; None for the top one.
     found: Option<Found>,
@@ -74,23 +89,10 @@ struct Level {
 
 /// A directory in another one. If it is not selected, it is entered when something in it is.
 struct Found {
-    directory: Arc<OwnedFd>,
-    name: OsString,
-    path: PathBuf,
+    entry: TreeEntry,
     stat: Stat,
     is_selected: bool,
     is_entered: bool,
-}
-
-impl Found {
-    fn entry(&self) -> Entry<'_> {
-        Entry {
-            directory: &self.directory,
-            name: &self.name,
-            path: &self.path,
-            stat: &self.stat,
-        }
-    }
 }
 
 /// How the patterns match a directory.
@@ -138,70 +140,44 @@ impl Filter {
     }
 }
 
-impl Walk<'_> {
+impl FilteredWalk<'_> {
     fn failed(&self, what: &str, path: &Path, error: impl Into<std::io::Error>) -> FilesError {
         FilesError::path(what, &self.top.join(path), error)
     }
 
-    fn open(&mut self, directory: Arc<OwnedFd>, state: State, found: Option<Found>) -> Result<()> {
-        let path = found.as_ref().map_or(Path::new(""), |found| &found.path);
-        check_depth(path).map_err(|e| self.failed("read", path, e))?;
-        let entries = sorted_entries(&directory).map_err(|e| self.failed("read", path, e))?;
-        self.levels.push(Level {
-            directory,
-            entries: entries.into_iter(),
-            state,
-            found,
-        });
-        Ok(())
-    }
-
-    fn close(&mut self) -> Result<()> {
-        let found = self.levels.pop().and_then(|level| level.found);
-        match found.filter(|found| found.is_entered) {
-            Some(found) => self.visitor.leave(&found.entry(), found.is_selected),
-            None => Ok(()),
-        }
-    }
-
-    /// Visits an entry of the last directory.
-    fn entry(&mut self, name: OsString, kind: FileType) -> Result<()> {
-        let Some(level) = self.levels.last() else {
+    /// Visits an entry of the current directory.
+    fn entry(&mut self, entry: TreeEntry) -> Result<()> {
+        let Some(level) = self.tree.state() else {
             return Ok(());
         };
-        let above = level.found.as_ref().map_or(Path::new(""), |found| &found.path);
-        let path = above.join(&name);
-        let decision = self.filter.decide(&path, &level.state);
-        let is_wanted = match kind {
+        let decision = self.filter.decide(&entry.path, &level.state);
+        let is_wanted = match entry.kind {
             FileType::Directory => decision.is_open,
             _ => decision.is_selected,
         };
         if !is_wanted {
             return Ok(());
         }
-        let directory = Arc::clone(&level.directory);
-        let stat = rustix::fs::statat(&directory, &name, AtFlags::SYMLINK_NOFOLLOW)
-            .map_err(|e| self.failed("read", &path, e))?;
-        if kind != FileType::Directory {
+        let stat = entry.stat().map_err(|e| self.failed("read", &entry.path, e))?;
+        if entry.kind != FileType::Directory {
             self.enter_parents()?;
-            return self.visitor.file(&Entry {
-                directory: &directory,
-                name: &name,
-                path: &path,
-                stat: &stat,
-            });
+            return self.visitor.file(&Entry::of(&entry, &stat));
         }
-        let child = rustix::fs::openat(&directory, &name, READ_DIR, Mode::empty())
+        let path = entry.path.clone();
+        let child = entry
+            .open_directory()
             .map_err(|e| self.failed("open", &path, e))?;
-        let found = Found {
-            directory,
-            name,
-            path,
-            stat,
-            is_selected: decision.is_selected,
-            is_entered: false,
+        let level = Level {
+            state: decision.state,
+            found: Some(Found {
+                entry,
+                stat,
+                is_selected: decision.is_selected,
+                is_entered: false,
+            }),
         };
-        self.open(Arc::new(child), decision.state, Some(found))?;
+        let entered = self.tree.enter(child, &path, level);
+        entered.map_err(|e| self.failed("read", &path, e))?;
         match decision.is_selected {
             true => self.enter_parents(),
             false => Ok(()),
@@ -209,9 +185,10 @@ impl Walk<'_> {
     }
 
     fn enter_parents(&mut self) -> Result<()> {
-        for found in self.levels.iter_mut().filter_map(|level| level.found.as_mut()) {
+        for found in self.tree.states_mut().filter_map(|level| level.found.as_mut()) {
             if !found.is_entered {
-                self.visitor.enter(&found.entry(), found.is_selected)?;
+                self.visitor
+                    .enter(&Entry::of(&found.entry, &found.stat), found.is_selected)?;
                 found.is_entered = true;
             }
         }

@@ -18,8 +18,9 @@ use tar::{Builder, EntryType, Header, UstarHeader};
 use crate::copy;
 use crate::owners::Owners;
 use crate::tarstream::xattr_key;
-use crate::tree::{self, READ_DIR, entry_path};
-use crate::walk::{check_depth, open_child};
+use crate::tree::{READ_DIR, entry_path};
+use crate::tree_walk::TreeWalk;
+use crate::walk::open_child;
 
 const MAX_READ: u64 = 256 << 10;
 
@@ -53,7 +54,9 @@ pub fn write_archive(
     let mut writer = ArchiveWriter::new(out);
     writer.owners = owners;
     writer.pads = false;
-    writer.tree(dir, name, path)?;
+    if let Some(directory) = writer.entry(dir, name, path)? {
+        writer.children(directory, path)?;
+    }
     writer.finish()
 }
 
@@ -69,7 +72,7 @@ pub fn write_root(
     writer.owners = owners;
     writer.max_mtime = max_mtime;
     let root = open_child(root, OsStr::new("."), READ_DIR)?;
-    writer.children(&root, Path::new(""))?;
+    writer.children(root, Path::new(""))?;
     writer.finish()
 }
 
@@ -134,35 +137,35 @@ impl<'a> ArchiveWriter<'a> {
         self.archive.finish()
     }
 
-    fn tree(&mut self, dir: &OwnedFd, name: &OsStr, path: &Path) -> io::Result<()> {
+    /// Writes one file, unless it has vanished. Returns it if it is a directory whose entries belong in the archive.
+    fn entry(&mut self, dir: &OwnedFd, name: &OsStr, path: &Path) -> io::Result<Option<OwnedFd>> {
         let stat = match rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(stat) => stat,
             // The container may be running and may have removed the file.
-            Err(Errno::NOENT) => return Ok(()),
+            Err(Errno::NOENT) => return Ok(None),
             Err(error) => return Err(error.into()),
         };
         match self.append(dir, name, path, &stat) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other?,
         }
         if FileType::from_raw_mode(stat.st_mode) != FileType::Directory {
-            return Ok(());
+            return Ok(None);
         }
         match open_child(dir, name, READ_DIR) {
-            Ok(child) => self.children(&child, path),
-            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(()),
+            Ok(child) => Ok((!of_the_kernel(&child)?).then_some(child)),
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
             Err(error) => Err(error.into()),
         }
     }
 
-    fn children(&mut self, dir: &OwnedFd, path: &Path) -> io::Result<()> {
-        check_depth(path)?;
-        if of_the_kernel(dir)? {
-            return Ok(());
-        }
-        for (name, _) in tree::entries(dir)? {
-            let name = OsStr::from_bytes(name.as_bytes());
-            self.tree(dir, name, &path.join(name))?;
+    /// Writes everything below a directory.
+    fn children(&mut self, dir: OwnedFd, path: &Path) -> io::Result<()> {
+        let mut walk = TreeWalk::new(dir, path, ())?;
+        while let Some(entry) = walk.next_entry() {
+            if let Some(child) = self.entry(&entry.directory, &entry.name, &entry.path)? {
+                walk.enter(child, &entry.path, ())?;
+            }
         }
         Ok(())
     }

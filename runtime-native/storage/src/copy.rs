@@ -14,6 +14,7 @@ use rustix::io::Errno;
 use crate::disk_reserve::DiskReserve;
 use crate::holes;
 use crate::tree::{self, READ_DIR};
+use crate::tree_walk::{Step, TreeEntry, TreeWalk};
 
 /// All extended attributes of `path`, sorted by name. Use `follow` only for paths that end in a descriptor.
 pub fn xattrs(path: &Path, follow: bool) -> rustix::io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
@@ -211,52 +212,45 @@ pub(crate) fn copy_own_metadata(source: &Path, target: &Path) -> io::Result<()> 
 pub fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
     let from = rustix::fs::open(source, READ_DIR, Mode::empty())?;
     let to = rustix::fs::open(target, READ_DIR, Mode::empty())?;
-    let mut copy = Copy {
-        links: HashMap::new(),
-        room: DiskReserve::of(&to).map_err(io::Error::other)?,
-        root: &to,
-    };
-    copy.children(&from, &to, Path::new(""))?;
-    Ok(copy_metadata(&from, &to, OsStr::new("."))?)
-}
-
-struct Copy<'a> {
-    root: &'a OwnedFd,
-    links: HashMap<(u64, u64), PathBuf>,
-    room: DiskReserve,
-}
-
-impl Copy<'_> {
-    fn children(&mut self, from: &OwnedFd, to: &OwnedFd, path: &Path) -> io::Result<()> {
-        for (name, kind) in tree::entries(from)? {
-            let name = OsStr::from_bytes(name.as_bytes());
-            if kind == FileType::Directory {
-                let flags = READ_DIR;
-                let child = rustix::fs::openat(from, name, flags, Mode::empty())?;
-                self.room.entry()?;
-                rustix::fs::mkdirat(to, name, Mode::from_raw_mode(0o700))?;
-                let made = rustix::fs::openat(to, name, flags, Mode::empty())?;
-                self.children(&child, &made, &path.join(name))?;
-                copy_metadata(&child, to, name)?;
-                continue;
+    let mut room = DiskReserve::of(&to).map_err(io::Error::other)?;
+    let mut links = HashMap::new();
+    // Each level has the directory that was found and its copy, which gets the metadata after its entries.
+    let mut walk = TreeWalk::new(from.try_clone()?, Path::new(""), None::<(TreeEntry, OwnedFd)>)?;
+    while let Some(step) = walk.step() {
+        let parent = walk
+            .state()
+            .and_then(Option::as_ref)
+            .map_or(&to, |(_, made)| made);
+        match step {
+            Step::Entry(entry) if entry.kind == FileType::Directory => {
+                let child = entry.open_directory()?;
+                room.entry()?;
+                rustix::fs::mkdirat(parent, &entry.name, Mode::from_raw_mode(0o700))?;
+                let made = rustix::fs::openat(parent, &entry.name, READ_DIR, Mode::empty())?;
+                let path = entry.path.clone();
+                walk.enter(child, &path, Some((entry, made)))?;
             }
-            let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-            let child = rustix::fs::openat(from, name, flags, Mode::empty())?;
-            let stat = rustix::fs::fstat(&child)?;
-            if stat.st_nlink > 1 {
-                if let Some(first) = self.links.get(&(stat.st_dev, stat.st_ino)) {
-                    rustix::fs::linkat(self.root, first, to, name, AtFlags::empty())?;
-                    continue;
+            Step::Entry(entry) => {
+                let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+                let file = rustix::fs::openat(&entry.directory, &entry.name, flags, Mode::empty())?;
+                let stat = rustix::fs::fstat(&file)?;
+                if stat.st_nlink > 1 {
+                    if let Some(first) = links.get(&(stat.st_dev, stat.st_ino)) {
+                        rustix::fs::linkat(&to, first, parent, &entry.name, AtFlags::empty())?;
+                        continue;
+                    }
+                    links.insert((stat.st_dev, stat.st_ino), entry.path.clone());
                 }
-                self.links.insert((stat.st_dev, stat.st_ino), path.join(name));
+                copy_file_from(&file, parent, &entry.name, &mut room)?;
+                if entry.kind == FileType::Symlink {
+                    copy_symlink_xattrs(&entry.directory, parent, &entry.name)?;
+                }
             }
-            copy_file_from(&child, to, name, &mut self.room)?;
-            if kind == FileType::Symlink {
-                copy_symlink_xattrs(from, to, name)?;
-            }
+            Step::Leave(Some((entry, _))) => copy_metadata(&entry.open_directory()?, parent, &entry.name)?,
+            Step::Leave(None) => copy_metadata(&from, &to, OsStr::new("."))?,
         }
-        Ok(())
     }
+    Ok(())
 }
 
 fn copy_symlink_xattrs(from: &OwnedFd, to: &OwnedFd, name: &OsStr) -> io::Result<()> {

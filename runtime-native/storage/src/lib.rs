@@ -25,6 +25,7 @@ mod store;
 mod subvolume;
 mod tarstream;
 mod tree;
+mod tree_walk;
 mod unpack;
 mod unsynced;
 mod vfs;
@@ -36,7 +37,7 @@ mod whiteout;
 pub mod files {
     pub use crate::copy::{copy_content, file_xattrs, set_metadata, xattrs};
     pub use crate::tree::{READ_DIR, entries, entry_path, open_child_dir};
-    pub use crate::walk::check_depth;
+    pub use crate::tree_walk::{Step, TreeEntry, TreeWalk, check_depth, sorted_entries};
 }
 
 pub use archive::{of_the_kernel, write_archive, write_entry, write_root};

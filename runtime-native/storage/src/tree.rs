@@ -17,9 +17,6 @@ use rustix::mount::UnmountFlags;
 use crate::error::{Result, StorageError};
 use crate::subvolume;
 
-/// The maximum depth of directories. Trees are walked recursively, so their depth is limited.
-pub(crate) const MAX_NESTING: usize = 512;
-
 /// Flags to open a directory for reading without following a link.
 pub const READ_DIR: OFlags = OFlags::RDONLY
     .union(OFlags::DIRECTORY)

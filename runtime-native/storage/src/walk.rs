@@ -1,20 +1,19 @@
 //! Finds the differences between a container's own content and the layers below it.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::ffi::{CString, OsStr};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps, UTIME_OMIT};
 use rustix::io::Errno;
 
 use crate::copy;
 use crate::error::{Result, StorageError};
-use crate::tree::MAX_NESTING;
-use crate::tree::Usage;
-use crate::tree::{self, READ_DIR, entry_path};
+use crate::tree::{self, READ_DIR, Usage, entry_path};
+use crate::tree_walk::{TreeEntry, TreeWalk, sorted_entries};
 use crate::whiteout::{is_opaque, is_whiteout};
 
 /// An event of a walk. A directory is reported before its entries.
@@ -40,115 +39,99 @@ pub(crate) fn compared(content: &Path, below: Option<&Path>, visitor: &mut dyn V
 fn walk(root: &Path, below: Option<&Path>, overlay: bool, visitor: &mut dyn Visitor) -> Result<()> {
     let open = |path: &Path| rustix::fs::open(path, READ_DIR, Mode::empty());
     let run = |visitor: &mut dyn Visitor| -> io::Result<()> {
-        let below = below.map(open).transpose()?;
-        let mut walk = Walk {
+        let top = Directory {
+            below: below.map(open).transpose()?,
+            unreported: None,
+        };
+        let mut comparison = Comparison {
             overlay,
             visitor,
-            parents: Vec::new(),
+            walk: TreeWalk::new(open(root)?, Path::new(""), top)?,
         };
-        walk.directory(&open(root)?, below.as_ref(), Path::new(""))
-    };
-    run(visitor).map_err(|e| StorageError::path("read", root, e))
-}
-
-struct Walk<'a> {
-    overlay: bool,
-    visitor: &'a mut dyn Visitor,
-    /// Unchanged parent directories that have not been reported yet.
-    parents: Vec<ParentDir>,
-}
-
-struct ParentDir {
-    dir: OwnedFd,
-    path: PathBuf,
-    stat: Stat,
-}
-
-impl Walk<'_> {
-    fn directory(&mut self, dir: &OwnedFd, below: Option<&OwnedFd>, path: &Path) -> io::Result<()> {
-        check_depth(path)?;
-        let names: BTreeMap<_, _> = tree::entries(dir)?.into_iter().collect();
-        if let Some(below) = below {
-            for (deleted, _) in tree::entries(below)? {
-                if !names.contains_key(&deleted) {
-                    self.report_parents()?;
-                    self.visitor
-                        .deleted(&path.join(OsStr::from_bytes(deleted.as_bytes())))?;
-                }
-            }
-        }
-        for name in names.into_keys() {
-            let name = OsStr::from_bytes(name.as_bytes());
-            match rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
-                Ok(stat) => self.entry(dir, below, name, &path.join(name), &stat)?,
+        comparison.report_deleted(Path::new(""))?;
+        while let Some(entry) = comparison.walk.next_entry() {
+            match entry.stat() {
+                Ok(stat) => comparison.entry(entry, stat)?,
                 // The container may be running and may have removed the file.
                 Err(Errno::NOENT) => {}
                 Err(error) => return Err(error.into()),
             }
         }
         Ok(())
-    }
+    };
+    run(visitor).map_err(|e| StorageError::path("read", root, e))
+}
 
-    fn entry(
-        &mut self,
-        dir: &OwnedFd,
-        below: Option<&OwnedFd>,
-        name: &OsStr,
-        path: &Path,
-        stat: &Stat,
-    ) -> io::Result<()> {
-        if self.overlay && is_whiteout(stat) {
-            return self.visitor.deleted(path);
+struct Comparison<'a> {
+    overlay: bool,
+    visitor: &'a mut dyn Visitor,
+    walk: TreeWalk<Directory>,
+}
+
+struct Directory {
+    /// The same directory in the layers below.
+    below: Option<OwnedFd>,
+    /// An unchanged directory is reported only before the first change in it.
+    unreported: Option<(TreeEntry, Stat)>,
+}
+
+impl Comparison<'_> {
+    fn entry(&mut self, entry: TreeEntry, stat: Stat) -> io::Result<()> {
+        let (dir, name, path) = (&*entry.directory, &*entry.name, entry.path.clone());
+        if self.overlay && is_whiteout(&stat) {
+            return self.visitor.deleted(&path);
         }
-        let lower = below.and_then(|b| rustix::fs::statat(b, name, AtFlags::SYMLINK_NOFOLLOW).ok());
-        let unchanged =
-            matches!((below, &lower), (Some(below), Some(lower)) if same(dir, below, name, lower, stat));
+        let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
+        let below = self.walk.state().and_then(|directory| directory.below.as_ref());
+        let unchanged = below.is_some_and(|below| {
+            rustix::fs::statat(below, name, AtFlags::SYMLINK_NOFOLLOW)
+                .is_ok_and(|lower| same(dir, below, name, &lower, &stat))
+        });
+        let below = below
+            .filter(|_| is_directory)
+            .and_then(|below| rustix::fs::openat(below, name, READ_DIR, Mode::empty()).ok());
         if !unchanged {
             self.report_parents()?;
-            self.visitor.entry(dir, name, path, stat)?;
+            self.visitor.entry(dir, name, &path, &stat)?;
         }
-        if FileType::from_raw_mode(stat.st_mode) != FileType::Directory {
+        if !is_directory {
             return Ok(());
         }
         if self.overlay && is_opaque(&entry_path(dir, name)) {
-            self.visitor.opaque(path, stat)?;
+            self.visitor.opaque(&path, &stat)?;
         }
         let child = tree::open_child_dir(dir, &CString::new(name.as_bytes())?)?;
-        let child_below = match (below, lower) {
-            (Some(below), Some(_)) => rustix::fs::openat(below, name, READ_DIR, Mode::empty()).ok(),
-            _ => None,
+        let unreported = unchanged.then_some((entry, stat));
+        self.walk.enter(child, &path, Directory { below, unreported })?;
+        self.report_deleted(&path)
+    }
+
+    /// Reports the files that only the layers below have in the directory that was just entered.
+    fn report_deleted(&mut self, path: &Path) -> io::Result<()> {
+        let Some(below) = self.walk.state().and_then(|directory| directory.below.as_ref()) else {
+            return Ok(());
         };
-        if unchanged {
-            self.parents.push(ParentDir {
-                dir: dir.try_clone()?,
-                path: path.to_owned(),
-                stat: *stat,
-            });
-        }
-        let parent_count = self.parents.len();
-        self.directory(&child, child_below.as_ref(), path)?;
-        if unchanged && self.parents.len() == parent_count {
-            self.parents.pop();
+        for (name, _) in sorted_entries(below)? {
+            if self
+                .walk
+                .remaining()
+                .binary_search_by(|(own, _)| own.cmp(&name))
+                .is_err()
+            {
+                self.report_parents()?;
+                self.visitor.deleted(&path.join(name))?;
+            }
         }
         Ok(())
     }
 
     fn report_parents(&mut self) -> io::Result<()> {
-        for ParentDir { dir, path, stat } in std::mem::take(&mut self.parents) {
-            let name = path.file_name().unwrap_or_default();
-            self.visitor.entry(&dir, name, &path, &stat)?;
+        for (entry, stat) in self.walk.states_mut().filter_map(|each| each.unreported.take()) {
+            self.visitor
+                .entry(&entry.directory, &entry.name, &entry.path, &stat)?;
         }
         Ok(())
     }
-}
-
-/// Trees are walked recursively, so their depth is limited.
-pub fn check_depth(path: &Path) -> io::Result<()> {
-    if path.iter().count() > MAX_NESTING {
-        let text = format!("directories are nested more than {MAX_NESTING} deep");
-        return Err(io::Error::other(text));
-    }
-    Ok(())
 }
 
 fn same(dir: &OwnedFd, below: &OwnedFd, name: &OsStr, lower: &Stat, stat: &Stat) -> bool {

@@ -58,12 +58,12 @@ impl Write for Hashed {
 }
 
 /// Reads a file at explicit offsets, because several readers share it.
-pub(crate) struct At {
+pub(crate) struct OffsetReader {
     pub(crate) file: Arc<File>,
     pub(crate) offset: u64,
 }
 
-impl Read for At {
+impl Read for OffsetReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let n = self.file.read_at(buffer, self.offset)?;
         self.offset += n as u64;

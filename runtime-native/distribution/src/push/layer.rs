@@ -8,7 +8,7 @@ use creel_storage::Digest;
 use tokio::sync::Semaphore;
 
 use super::PushContext;
-use super::compress::{At, compress, is_plain};
+use super::compress::{OffsetReader, compress, is_plain};
 use crate::error::{Error, Result};
 use crate::progress::layer_id;
 use crate::registry::{BlobSource, Uploaded, Wait};
@@ -63,7 +63,7 @@ async fn compressed(
     .await?;
     let open = move |offset: u64| {
         let file = Arc::clone(&file);
-        Ok(Box::new(At { file, offset }) as Box<dyn Read + Send>)
+        Ok(Box::new(OffsetReader { file, offset }) as Box<dyn Read + Send>)
     };
     Ok((layer, Some(Arc::new(open))))
 }
@@ -73,7 +73,7 @@ pub(crate) fn stored(context: &Arc<PushContext>, blob: &Descriptor) -> Option<Ar
     let (store, digest) = (Arc::clone(&context.store), blob.digest.clone());
     let open = move |offset: u64| {
         let file = Arc::new(store.content().reader(&digest).map_err(std::io::Error::other)?);
-        Ok(Box::new(At { file, offset }) as Box<dyn Read + Send>)
+        Ok(Box::new(OffsetReader { file, offset }) as Box<dyn Read + Send>)
     };
     Some(Arc::new(open))
 }

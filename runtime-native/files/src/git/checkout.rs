@@ -1,9 +1,7 @@
-use std::ffi::OsStr;
 use std::fs;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use creel_storage::files::{READ_DIR, check_depth, entries};
+use creel_storage::files::{READ_DIR, TreeWalk, entries};
 use creel_storage::remove_tree;
 use percent_encoding::percent_decode_str;
 use rustix::fs::{AtFlags, FileType, Mode};
@@ -125,21 +123,18 @@ fn remove_git_files(work: &Path, has_submodules: bool) -> Result<()> {
     if !has_submodules {
         return Ok(());
     }
-    let failed = |e| FilesError::io("read the checkout", e);
-    let mut pending = vec![PathBuf::new()];
-    while let Some(path) = pending.pop() {
-        check_depth(&path).map_err(failed)?;
-        let directory =
-            rustix::fs::open(work.join(&path), READ_DIR, Mode::empty()).map_err(|e| failed(e.into()))?;
-        for (name, kind) in entries(&directory).map_err(|e| failed(e.into()))? {
-            if name.as_bytes() == b".git" {
-                rustix::fs::unlinkat(&directory, &name, AtFlags::empty()).map_err(|e| failed(e.into()))?;
-            } else if kind == FileType::Directory {
-                pending.push(path.join(OsStr::from_bytes(name.as_bytes())));
+    let remove = || -> std::io::Result<()> {
+        let mut walk = TreeWalk::new(std::fs::File::open(work)?.into(), Path::new(""), ())?;
+        while let Some(entry) = walk.next_entry() {
+            if entry.name == ".git" {
+                rustix::fs::unlinkat(&entry.directory, &entry.name, AtFlags::empty())?;
+            } else if entry.kind == FileType::Directory {
+                walk.enter(entry.open_directory()?, &entry.path, ())?;
             }
         }
-    }
-    Ok(())
+        Ok(())
+    };
+    remove().map_err(|e| FilesError::io("read the checkout", e))
 }
 
 /// Moves the content of a subdirectory, in whose path nothing may be a link, up to `directory`.

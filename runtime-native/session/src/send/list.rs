@@ -1,12 +1,12 @@
 use std::collections::HashMap;
-use std::ffi::{CString, OsStr};
+use std::ffi::OsStr;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::vec::IntoIter;
 
-use creel_storage::{READ_DIR, entries, entry_path};
-use rustix::fs::{AtFlags, FileType, Mode};
+use creel_storage::entry_path;
+use creel_storage::files::TreeWalk;
+use rustix::fs::{AtFlags, FileType};
 use tokio::sync::mpsc;
 
 use super::files::Files;
@@ -17,42 +17,18 @@ use crate::{file_mode, xattrs};
 
 const NANOS: i64 = 1_000_000_000;
 
-/// A directory whose entries are being sent.
-struct Open {
-    path: PathBuf,
-    fd: OwnedFd,
-    names: IntoIter<(CString, FileType)>,
-}
-
-impl Open {
-    fn new(path: PathBuf, fd: OwnedFd) -> rustix::io::Result<Self> {
-        let mut names = entries(&fd)?;
-        names.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        Ok(Self {
-            path,
-            fd,
-            names: names.into_iter(),
-        })
-    }
-}
-
 /// Sends the attributes of all files below the root, each directory before its entries, which are sorted by name.
 pub(super) fn list(files: &Files, packets: &mpsc::Sender<Packet>, max_time: Option<i64>) -> Result<()> {
     let root = files.root.try_clone();
     let root = root.map_err(|e| SessionError::io("open the directory", e))?;
-    let root = Open::new(PathBuf::new(), root).map_err(|e| SessionError::io("list the directory", e))?;
-    let mut open = vec![root];
+    let mut walk =
+        TreeWalk::new(root, Path::new(""), ()).map_err(|e| SessionError::io("list the directory", e))?;
     let mut linked = HashMap::new();
     let mut id = 0;
-    while let Some(directory) = open.last_mut() {
-        let Some((name, _)) = directory.names.next() else {
-            open.pop();
-            continue;
-        };
-        let name = OsStr::from_bytes(name.as_bytes());
-        let path = directory.path.join(name);
-        let failed = |e| SessionError::file("read the attributes of", &path, e);
-        let (kind, mut stat) = stat_of(&directory.fd, name, &path, &mut linked).map_err(failed)?;
+    while let Some(entry) = walk.next_entry() {
+        let path = &entry.path;
+        let failed = |e| SessionError::file("read the attributes of", path, e);
+        let (kind, mut stat) = stat_of(&entry.directory, &entry.name, path, &mut linked).map_err(failed)?;
         if kind == FileType::Socket {
             continue;
         }
@@ -63,10 +39,10 @@ pub(super) fn list(files: &Files, packets: &mpsc::Sender<Packet>, max_time: Opti
             files.add(id, path.clone());
         }
         if kind == FileType::Directory {
-            let below = rustix::fs::openat(&directory.fd, name, READ_DIR, Mode::empty())
-                .and_then(|fd| Open::new(path.clone(), fd))
-                .map_err(|e| SessionError::file("list", &path, e))?;
-            open.push(below);
+            let below = entry.open_directory().map_err(std::io::Error::from);
+            below
+                .and_then(|below| walk.enter(below, path, ()))
+                .map_err(|e| SessionError::file("list", path, e))?;
         }
         if packets.blocking_send(packet(Some(stat))).is_err() {
             return Ok(());

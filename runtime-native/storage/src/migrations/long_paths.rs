@@ -13,18 +13,16 @@
 //! stays in `replaced/` until the last such container is unmounted.
 
 use std::collections::HashSet;
-use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::fd::OwnedFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
 use crate::error::{Result, StorageError};
 use crate::tarstream::TarReader;
-use crate::{tree, unpack};
+use crate::tree_walk::TreeWalk;
+use crate::unpack;
 
 /// The damage needs a name of 100 bytes in the header. That may include `./`, and a directory that GNU tar adds for sparse files.
 const MIN_AFFECTED_PATH: usize = 64;
@@ -67,24 +65,20 @@ pub(crate) fn is_sound(directory: &Path) -> bool {
 
 /// The empty directories with long paths. Most layers have none, so their archives need not be read.
 pub(crate) fn suspects(root: &Path) -> Result<HashSet<PathBuf>> {
-    fn visit(dir: &OwnedFd, path: &Path, found: &mut HashSet<PathBuf>) -> io::Result<()> {
-        let entries = tree::entries(dir)?;
-        if entries.is_empty() && path.as_os_str().len() >= MIN_AFFECTED_PATH {
-            found.insert(path.to_owned());
-        }
-        for (name, kind) in entries {
-            if kind == FileType::Directory {
-                let child = tree::open_child_dir(dir, &name)?;
-                visit(&child, &path.join(OsStr::from_bytes(name.as_bytes())), found)?;
+    let find = || -> io::Result<HashSet<PathBuf>> {
+        let mut found = HashSet::new();
+        let mut walk = TreeWalk::new(File::open(root)?.into(), Path::new(""), ())?;
+        while let Some(entry) = walk.next_entry() {
+            if entry.kind == FileType::Directory {
+                walk.enter(entry.open_directory()?, &entry.path, ())?;
+                if walk.remaining().is_empty() && entry.path.as_os_str().len() >= MIN_AFFECTED_PATH {
+                    found.insert(entry.path);
+                }
             }
         }
-        Ok(())
-    }
-    let mut found = HashSet::new();
-    File::open(root)
-        .and_then(|dir| visit(&dir.into(), Path::new(""), &mut found))
-        .map_err(|e| StorageError::path("read", root, e))?;
-    Ok(found)
+        Ok(found)
+    };
+    find().map_err(|e| StorageError::path("read", root, e))
 }
 
 /// Whether the archive has something other than a directory at one of these paths.

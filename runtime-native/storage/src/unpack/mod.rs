@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use crate::error::{ErrorKind, Result, StorageError};
 use crate::owners::Owners;
 use crate::tarstream::{EntryType, TarEntry, TarReader};
-use crate::tree::MAX_NESTING;
+use crate::tree_walk::MAX_NESTING;
 use crate::whiteout;
 use directory::{Deferred, clear_xattrs};
 use root::Root;
