@@ -236,13 +236,15 @@ describe("health checks, restarts and wait", () => {
     );
     const first = await Promise.all(killed.map(inspect));
     for (const { State } of first) assert.equal(State.Status, "exited");
-    // longer than any of them would wait
-    await delay(1000);
+    // The pauses before four restarts of this container add up to more than any of the others would wait.
+    await cli.ok("run", "-d", "--name", "looping", "--restart", "always", "busybox", "true");
+    await until("four restarts", async () => (await inspect("looping")).RestartCount > 4);
     assert.deepEqual(
       (await Promise.all(killed.map(inspect))).map(({ State }) => State),
       first.map(({ State }) => State),
     );
     await cli.ok("rm", ...killed);
+    await cli.ok("rm", "-f", "looping");
   });
 
   it("a container whose shim is killed while the engine is down has ended with 255", async () => {

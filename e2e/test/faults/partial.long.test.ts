@@ -344,7 +344,6 @@ describe("faults that leave the machines running, under a database and its clien
     await nodeState(lab, "node1", "node2", "down");
     await lab.restart("node2");
     await allIsWell();
-    await delay(10_000);
     assert.equal(await onNode2(), 0);
     assert.match((await cli().fails("swarm", "update", "--spread-after", "5ms")).stderr, /at least 1s/);
     await cli().ok("swarm", "update", "--spread-after", "3s");

@@ -21,6 +21,8 @@ describe("a worker's session when creeld stalls", () => {
     await creel(fixture.lab).ok("swarm", "update", "--dispatcher-heartbeat", period);
     await delay(2_000);
   };
+  /** The worker's overdue timers have fired once it responds to a request. */
+  const workerResponds = () => creel(fixture.lab, WORKER).ok("info");
 
   it("survives a stall of the worker that is longer than its timeout for the leader's reply", async () => {
     await setHeartbeat("6s");
@@ -28,6 +30,7 @@ describe("a worker's session when creeld stalls", () => {
     const resume = freeze(WORKER);
     await delay(10_000);
     await resume();
+    await workerResponds();
     await delay(5_000);
     assert.equal(ends(), before);
   });
@@ -41,6 +44,7 @@ describe("a worker's session when creeld stalls", () => {
     await resumeLeader();
     await delay(6_000);
     await resumeWorker();
+    await workerResponds();
     await delay(8_000);
     assert.equal(ends(), before);
   });
