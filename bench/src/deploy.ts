@@ -67,7 +67,7 @@ async function timeChange(project: Project, address: string, command: () => Prom
 
 /** From a changed source file to the new version, with `creel up` and with `docker compose up --build --wait`. */
 export const deploy: Bench = {
-  peers: ["docker", "runc"],
+  peers: ["docker", "runc", "iptables"],
   needs: ["docker"],
   rounds: 5,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {

@@ -39,7 +39,7 @@ function servesLogin(host: string, port: number): Promise<boolean> {
 /** The memory of everything but the containers, on a node that serves the example `notes` over HTTPS. */
 export const footprint: Bench = {
   peers: [],
-  needs: ["docker", "runc", "caddy", "restic", "rsync", "busybox"],
+  needs: ["docker", "runc", "iptables", "caddy", "restic", "rsync", "busybox"],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const dir = folder(cleanup);

@@ -47,7 +47,7 @@ interface Samples {
 
 /** The resource usage of an idle node. */
 export const idle: Bench = {
-  peers: ["dockerd", "containerd", "runc"],
+  peers: ["dockerd", "containerd", "runc", "iptables"],
   needs: [],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {

@@ -13,7 +13,7 @@ const MEGABYTES_PER_SCALE = 15;
 /** The longest time in which a site takes no write while a whole server migrates from Docker, beside a restart of its projects. */
 export const migration: Bench = {
   peers: [],
-  needs: ["rsync", "busybox", "runc"],
+  needs: ["rsync", "busybox", "runc", "iptables"],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const lab = await startCreel(join(folder(cleanup), "c"), 1, 1, cleanup);

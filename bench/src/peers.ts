@@ -22,6 +22,7 @@ const PACKAGES = {
   "nats-server": "nats-server",
   ip: "iproute2",
   nft: "nftables",
+  iptables: "iptables",
   curl: "curl",
   dnsmasq: "dnsmasq-base",
   restic: "restic",

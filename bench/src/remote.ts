@@ -36,7 +36,7 @@ function writeProject(dir: string, port: number): void {
 /** `creel up` and `docker compose up` from a laptop: over SSH and a slow link, to one host that runs both daemons. */
 export const remote: Bench = {
   peers: [],
-  needs: ["docker", "runc", "sshd", "busybox"],
+  needs: ["docker", "runc", "iptables", "sshd", "busybox"],
   rounds: 5,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const dir = folder(cleanup);

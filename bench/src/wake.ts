@@ -174,7 +174,7 @@ export const sleepers: Bench = {
 
 /** From a request for a sleeping service to its answer. */
 export const wake: Bench = {
-  peers: ["dockerd", "containerd", "runc"],
+  peers: ["dockerd", "containerd", "runc", "iptables"],
   needs: [],
   rounds: 15,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {

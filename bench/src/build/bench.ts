@@ -34,7 +34,7 @@ function row(name: string, samples: { creel: number[]; dockerd: number[] }, atMo
 
 /** The time of `docker build`, with the same client and the buildx plugin on both sides. */
 export const build: Bench = {
-  peers: ["docker", "runc"],
+  peers: ["docker", "runc", "iptables"],
   needs: ["docker"],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {

@@ -49,7 +49,7 @@ async function measureMemory(side: Side, count: number, rounds: number): Promise
 
 /** The memory overhead of idle containers. */
 export const density: Bench = {
-  peers: ["dockerd", "containerd", "runc", "podman"],
+  peers: ["dockerd", "containerd", "runc", "iptables", "podman"],
   needs: [],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {

@@ -65,7 +65,7 @@ function geometricMean(name: string, measures: Measure[], goal?: Goal): Measure 
 /** How long the commands and requests take that users call every day. */
 export const everyday: Bench = {
   peers: [],
-  needs: ["docker", "runc", "busybox"],
+  needs: ["docker", "runc", "iptables", "busybox"],
   rounds: 3,
   async run(run): Promise<Measure[]> {
     const { cleanup, rounds, log } = run;

@@ -26,7 +26,7 @@ async function registries(
 
 /** The time to pull an image of 1 GB from a registry, and to push it to one. */
 export const pull: Bench = {
-  peers: ["docker-registry", "runc", "podman"],
+  peers: ["docker-registry", "runc", "iptables", "podman"],
   needs: ["docker-registry"],
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {

@@ -105,7 +105,7 @@ async function besideOthers({ cleanup, rounds, log }: Context): Promise<Measure[
 /** How fast a service is created, scaled, updated and repaired. */
 export const scale: Bench = {
   peers: [],
-  needs: ["docker", "runc"],
+  needs: ["docker", "runc", "iptables"],
   rounds: 3,
   async run(context): Promise<Measure[]> {
     const parts = process.env.CREEL_BENCH_PART?.split(",") ?? PARTS;

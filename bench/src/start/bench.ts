@@ -14,7 +14,7 @@ import { ociMeasures } from "./oci.ts";
 /** The start time of a container, by the OCI runtime, the engine and the client. */
 export const start: Bench = {
   peers: ["crun", "youki", "podman"],
-  needs: ["docker", "runc"],
+  needs: ["docker", "runc", "iptables"],
   rounds: 30,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const dir = folder(cleanup);
