@@ -59,6 +59,20 @@ volumes: {${name}: {}}`,
     assert.equal(await blog.sh("db", "cat /data/file"), "posts");
   });
 
+  it("is refused for a second writer of a database's files", async () => {
+    const compose = (deploy: string): Record<string, string> => ({
+      "compose.yaml": `services: {db: {${IDLE}, volumes: ["data:/var/lib/mysql"], deploy: {${deploy}}}}
+volumes: {data: {}}`,
+    });
+    const wiki = project("wiki");
+    await wiki.write(compose("")).ok(...UP);
+    for (const deploy of ["replicas: 2", "update_config: {order: start-first}"])
+      assert.match(await wiki.write(compose(deploy)).fails(...UP), /--accept-loss data:data:shared\n/);
+    await wiki.write(compose("replicas: 2")).ok(...UP, "--accept-loss", "data:data:shared");
+    await wiki.write(compose("replicas: 3")).ok(...UP);
+    await wiki.ok("down", "-v");
+  });
+
   it("is refused for a volume at another path, a renamed service, and another volume after down", async () => {
     const compose = (key: string, mount: string): Record<string, string> => ({
       "compose.yaml": `services: {${key}: {${IDLE}, volumes: ["${mount}"]}}\nvolumes: {old: {}, new: {}}`,

@@ -24,13 +24,16 @@ interface Keys {
   declaredPorts?: number[];
   /** The address of the declared ports. */
   hostIp?: string;
+  replicas?: number;
+  maxReplicas?: number;
+  order?: "start-first";
 }
 type Services = Record<string, Keys>;
 
 function servicesOf(services: Services): StackService[] {
   return Object.entries(services).map(([key, keys]) => {
     const { image = "app:1", volumes = [], env = [], args = [], unset = {}, labels = {} } = keys;
-    const { ports = [], declaredPorts = [], hostIp = "", dir = "" } = keys;
+    const { ports = [], declaredPorts = [], hostIp = "", dir = "", replicas = 1, maxReplicas, order } = keys;
     const mounts = volumes.map((text) => {
       const [source = "", target = "", mode] = text.split(":");
       return { type: source.startsWith("/") ? "bind" : "volume", source, target, readOnly: mode === "ro" };
@@ -40,8 +43,12 @@ function servicesOf(services: Services): StackService[] {
       spec: {
         name: `s_${key}`,
         labels: { "com.docker.stack.namespace": "s", ...Object.fromEntries(own) },
-        mode: { $case: "replicated", value: { replicas: 1 } },
-        task: { container: { image, mounts, env, args, dir } },
+        mode: { $case: "replicated", value: { replicas } },
+        update: order && { order },
+        task: {
+          container: { image, mounts, env, args, dir },
+          placement: maxReplicas ? { maxReplicas } : undefined,
+        },
         endpoint: {
           ports: [...ports, ...declaredPorts].map((targetPort) => ({ protocol: "tcp", targetPort, hostIp })),
         },
@@ -64,6 +71,11 @@ const site = (labels: Record<string, string>, more: Keys = {}): Services => {
   const all = Object.entries({ hosts: "a.test", port: "80", ...labels });
   return web({ labels: Object.fromEntries(all.map(([name, value]) => [`http.${name}`, value])), ...more });
 };
+const postgres = (keys: Keys = {}): Keys => ({
+  image: "postgres:17",
+  volumes: ["s_a:/var/lib/postgresql/data"],
+  ...keys,
+});
 const MOVED = "data:a@/data:a@/srv/files";
 const AUTH = { "basic-auth": "users" };
 const ADMIN = { "admin.hosts": "a.test", "admin.paths": "/admin", "admin.basic-auth": "users" };
@@ -290,6 +302,40 @@ const CHANGES: [string, Services, Services, string][] = [
     site({}),
     "",
   ],
+
+  ["a second replica of a database", { db: postgres() }, { db: postgres({ replicas: 2 }) }, "data:a:shared"],
+  [
+    "a first deployment of a database with start-first",
+    {},
+    { db: postgres({ order: "start-first" }) },
+    "data:a:shared",
+  ],
+  [
+    "a copy of a database's service",
+    { db: postgres() },
+    { db: postgres(), test: postgres() },
+    "data:a:shared",
+  ],
+  [
+    "replicas of a database with PGDATA on a path",
+    {},
+    { db: postgres({ replicas: 2, volumes: ["/srv/pg:/pg"], env: ["PGDATA=/pg/17"] }) },
+    "data:/srv/pg:shared",
+  ],
+  ["a third replica of a database", { db: postgres({ replicas: 2 }) }, { db: postgres({ replicas: 3 }) }, ""],
+  ["a replica of a database on each node", {}, { db: postgres({ replicas: 2, maxReplicas: 1 }) }, ""],
+  [
+    "replicas of a database with their own volumes and a common archive",
+    {},
+    {
+      db: postgres({ replicas: 2, volumes: ["a-{{.Task.Slot}}:/var/lib/postgresql/data", "s_wal:/archive"] }),
+    },
+    "",
+  ],
+  ["a backup tool in a database's image", {}, { db: postgres(), backup: postgres({ args: ["wal-g"] }) }, ""],
+  ["a stopped copy of a database's service", {}, { db: postgres(), old: postgres({ replicas: 0 }) }, ""],
+  ["replicas of a cache", {}, { db: postgres({ replicas: 2, labels: { volumes: "anywhere" } }) }, ""],
+  ["replicas that share uploads", {}, web({ replicas: 2, volumes: ["s_a:/data"] }), ""],
 
   ["a first deployment with a database's port", {}, { db: { ports: [5432, 80] } }, "open:db:5432"],
   ["a declared port", db(), { db: { declaredPorts: [5432] } }, ""],

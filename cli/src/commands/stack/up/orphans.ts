@@ -1,8 +1,6 @@
 // Handles deployed services that are no longer in the compose files (orphans), or whose profiles are inactive.
 
 import type { DeployBody } from "@creel/shared/api/stacks";
-import { isDatabaseImage } from "@creel/shared/databases";
-import { invalid } from "@creel/shared/errors";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { withoutTag } from "@creel/shared/image-reference";
 import { sharedData } from "@creel/shared/mount-kinds";
@@ -14,9 +12,6 @@ import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
 import { policyOfSpec } from "../../../policy.ts";
 import type { PreparedDeployment } from "../prepared.ts";
-
-const DATABASE_FOLDER =
-  /^\/(var\/lib|bitnami)\/(postgresql|mysql|mariadb|mongodb|redis|clickhouse|cassandra|influxdb2?)(\/|$)/;
 
 /** The deployed services that the files do not declare under any profile. */
 export function orphansOf(
@@ -51,7 +46,7 @@ export function pruneFields(
 
 /**
  * Warns about orphans that remain deployed. Returns a warning for each service that appears to be renamed, so that its old and
- * new versions would write to the same data. Throws if that service is a database.
+ * new versions would write to the same data. The managers refuse that for a database.
  */
 export function checkOrphans(
   { warn }: Context,
@@ -64,8 +59,7 @@ export function checkOrphans(
   const wanted = prepared.services.map(({ Spec }) => Spec);
   const warnings: string[] = [];
   for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !factsIn(Labels).preStartOf)) {
-    const shared = (spec: StackServiceSpec) => sharedData(writtenBy(spec), writtenBy(orphan));
-    const sharedWith = (spec: StackServiceSpec) => shared(spec)[0]?.source;
+    const sharedWith = (spec: StackServiceSpec) => sharedData(writtenBy(spec), writtenBy(orphan))[0]?.source;
     const sharing = wanted.filter(sharedWith);
     const renamed = sharing.find(
       (spec) => !deployed.includes(spec.Name) && programOf(spec) === programOf(orphan),
@@ -77,23 +71,11 @@ export function checkOrphans(
       );
       continue;
     }
-    const conflict = `service ${orphan.Name} is no longer in the compose file but still writes to ${sharedWith(renamed)}`;
-    const advice = "To replace the old service, use creel up --prune";
-    if (hasDatabase(renamed, shared(renamed)))
-      throw invalid(
-        `${conflict}. The new service ${renamed.Name} would run the same database on that data at the same time, which damages it. ${advice}; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
-      );
     warnings.push(
-      `${conflict}. The new service ${renamed.Name} runs the same program on that data. ${advice}`,
+      `service ${orphan.Name} is no longer in the compose file but still writes to ${sharedWith(renamed)}. The new service ${renamed.Name} runs the same program on that data. To replace the old service, use creel up --prune`,
     );
   }
   return warnings;
-}
-
-/** Guesses from the image and mount targets whether a service stores a database in one of the mounts. */
-function hasDatabase({ Labels }: StackServiceSpec, mounts: Mount[]): boolean {
-  const isDatabase = isDatabaseImage(Labels[IMAGE] ?? "");
-  return mounts.some(({ target }) => DATABASE_FOLDER.test(target) || (isDatabase && /data/.test(target)));
 }
 
 /** The mounts that a long-running service writes to. Empty for jobs and for services with 0 replicas. */

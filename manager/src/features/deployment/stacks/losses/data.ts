@@ -14,7 +14,7 @@ import { type ComparedService, type ComparedStack, serviceNamed, shortName } fro
 const mountsOf = ({ task }: ServiceSpec): Mount[] => task.container.mounts;
 const targetOf = ({ target }: Mount): string => posix.resolve("/", target);
 /** A volume for each replica is identified by the first one's. */
-const placeOf = (mount: Mount): string =>
+export const placeOf = (mount: Mount): string =>
   posix
     .join(classifyMount(mount).place.replace("{{.Task.Slot}}", "1"), mount.subpath)
     .replace(/(?<=.)\/$/, "");

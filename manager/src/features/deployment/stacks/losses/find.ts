@@ -4,6 +4,7 @@ import { dataLoss, lostMounts } from "./data.ts";
 import { type ChangeKind, openedPorts, openedRoutes } from "./open.ts";
 import type { ComparedStack } from "./stack.ts";
 import { valueLosses } from "./values.ts";
+import { newlySharedDatabases } from "./writers.ts";
 
 /**
  * Names what a stack would lose or expose by changing from `running` to `wanted`. Only changes count, so a stack has no loss
@@ -17,6 +18,7 @@ export function findLosses(
   const all = [
     ...projectLosses(running.repositories, wanted.repositories[0]),
     ...lostMounts(running, wanted).map((lost) => dataLoss(wanted, lost)),
+    ...newlySharedDatabases(running, wanted).map(({ loss }) => loss),
     ...valueLosses(running, wanted, () => true),
     ...[...openedRoutes(running, wanted, kind), ...openedPorts(running, wanted)].map(({ loss }) => loss),
   ];

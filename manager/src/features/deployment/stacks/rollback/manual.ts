@@ -4,12 +4,13 @@ import type { StoreView } from "../../../../state/store/mod.ts";
 import { appliedContent } from "../applied-content.ts";
 import { stackBeforeRollback, wantedStack } from "../losses/check.ts";
 import { dataLoss, lostMounts } from "../losses/data.ts";
+import { newlySharedDatabases } from "../losses/writers.ts";
 import { dependenciesOf } from "../round.ts";
 import { keepProtections } from "./protections.ts";
 
 type RollbackScope = Pick<Deployment, "stack" | "untouched" | "remove" | "acceptLosses" | "avoidedLosses">;
 
-/** Skips the services whose data mount has changed, and keeps today's protections with the services that they need. */
+/** Skips the services that would lose data, and keeps today's protections with the services that they need. */
 export function avoidLosses(
   view: StoreView,
   scope: RollbackScope,
@@ -24,13 +25,15 @@ export function avoidLosses(
     untouched.add(name);
     for (const needed of dependenciesOf(applied, name)) if (remove.delete(needed)) untouched.add(needed);
   };
-  for (const lost of lostMounts(running, wanted())) {
-    const loss = dataLoss(running, lost);
-    if (scope.acceptLosses.includes(loss.name)) continue;
-    avoided.push({ ...loss, advice: `${lost.service} is not rolled back` });
-    leave(lost.service);
-    leave(lost.owner);
-  }
+  const skipUnlessAccepted = (loss: Loss, services: string[]): void => {
+    if (scope.acceptLosses.includes(loss.name)) return;
+    avoided.push({ ...loss, advice: `${services[0]} is not rolled back` });
+    for (const name of services) leave(name);
+  };
+  for (const lost of lostMounts(running, wanted()))
+    skipUnlessAccepted(dataLoss(running, lost), [lost.service, lost.owner]);
+  for (const { loss, services } of newlySharedDatabases(running, wanted()))
+    skipUnlessAccepted(loss, services);
   // An earlier version of an authentication service may let every request pass.
   for (const name of keepProtections(running, wanted(), scope.acceptLosses).authServices) leave(name);
   const { specs, losses, authServices, secrets } = keepProtections(running, wanted(), scope.acceptLosses);
