@@ -64,13 +64,13 @@ volumes: {${name}: {}}`,
       "compose.yaml": `services: {db: {${IDLE}, volumes: ["data:/var/lib/mysql"], deploy: {${deploy}}}}
 volumes: {data: {}}`,
     });
-    const wiki = project("wiki");
-    await wiki.write(compose("")).ok(...UP);
+    const forum = project("forum");
+    await forum.write(compose("")).ok(...UP);
     for (const deploy of ["replicas: 2", "update_config: {order: start-first}"])
-      assert.match(await wiki.write(compose(deploy)).fails(...UP), /--accept-loss data:data:shared\n/);
-    await wiki.write(compose("replicas: 2")).ok(...UP, "--accept-loss", "data:data:shared");
-    await wiki.write(compose("replicas: 3")).ok(...UP);
-    await wiki.ok("down", "-v");
+      assert.match(await forum.write(compose(deploy)).fails(...UP), /--accept-loss data:data:shared\n/);
+    await forum.write(compose("replicas: 2")).ok(...UP, "--accept-loss", "data:data:shared");
+    await forum.write(compose("replicas: 3")).ok(...UP);
+    await forum.ok("down");
   });
 
   it("is refused for a volume at another path, a renamed service, and another volume after down", async () => {
