@@ -1,4 +1,7 @@
 //! Calls methods of systemd's manager over its private socket, and waits for jobs.
+//!
+//! No crate or program does this here, for these reasons. zbus 6.13 adds ten crates and 17 s of CPU time to the first
+//! build, and needs a newer Rust than Creel does. `busctl` cannot wait for a job.
 
 mod message;
 
