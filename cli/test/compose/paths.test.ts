@@ -13,6 +13,7 @@ import { resolveBindPaths } from "../../src/compose/paths/resolve.ts";
 interface Cluster {
   nodes?: (string[] | undefined)[];
   Volumes?: string[];
+  Paths?: ClusterPaths["Memory"]["Paths"];
   mounts?: ReturnType<ClusterPaths["mountsOf"]>;
 }
 
@@ -29,7 +30,10 @@ describe("a compose file for one machine", () => {
     }
   }
   /** The deployed services by key. `nodes`: for each node, the paths of the project that it has. */
-  function deployed(services: string, { nodes = [[], []], Volumes = [], mounts = [] }: Cluster = {}) {
+  function deployed(
+    services: string,
+    { nodes = [[], []], Volumes = [], Paths = [], mounts = [] }: Cluster = {},
+  ) {
     write({ "c.yaml": `services: {${services}}` });
     const stack = loadStack(["c.yaml"], { read: readFileSync, env: {}, folder: dir });
     const Nodes = nodes.map((paths, i) => ({
@@ -41,7 +45,7 @@ describe("a compose file for one machine", () => {
       Nodes,
       Volumes,
       mountsOf: () => mounts,
-      Memory: { Paths: [], Sent: [], OutdatedNodes: [], Recording: true },
+      Memory: { Paths, Sent: [], OutdatedNodes: [], Recording: true },
       isOneOff: true,
       partsOf: () => undefined,
     });
@@ -93,6 +97,19 @@ describe("a compose file for one machine", () => {
       "bind ./data /d, node.id==n1",
     );
     assert.equal(mounted("./rows:/d", { mounts: bind("/srv/shop/rows") }), "bind /srv/shop/rows /d");
+  });
+
+  it("mounts a node's directory again where a volume hides it", () => {
+    const Paths: Cluster["Paths"] = [
+      { Path: "./data/sub/deep", Kind: "data", NodePath: join(dir, "data/sub/deep"), NodeIDs: ["n1"] },
+      { Path: "./data/sub", Kind: "data", Volume: "s_sub" },
+      { Path: "./data", Kind: "data", NodePath: join(dir, "data"), NodeIDs: ["n1"] },
+    ];
+    const nodes = [[], ["data", "data/sub", "data/sub/deep"]];
+    assert.equal(
+      mounted("./data:/d", { nodes, Volumes: ["s_sub"], Paths }),
+      "bind ./data /d, volume s_sub /d/sub, bind ./data/sub/deep /d/sub/deep, node.id==n1",
+    );
   });
 
   it("mounts nested directories that other services write to", () => {

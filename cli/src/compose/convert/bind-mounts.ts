@@ -92,15 +92,21 @@ function withNestedMounts(
       ? mount
       : { ...mount, Target: posix.resolve(mount.Target) },
   );
+  const parentsFirst = [...resolvedPaths].sort(([a], [b]) => a.length - b.length);
   for (const outer of [...all]) {
     const folder = resolvedPathOf(outer, resolvedPaths);
     if (!folder || (folder.shown.startsWith("/") && isSystemPath(folder.shown))) continue;
-    for (const [path, { record, root, shown }] of resolvedPaths) {
+    const storages = [{ path: outer.Source ?? "", nodePath: folder.record.NodePath }];
+    for (const [path, { record, root, shown }] of parentsFirst) {
       const subpath = pathWithin(outer.Source ?? "", path);
       const isStoredSeparately = root === record.Path && record.Kind !== "configuration";
       if (!subpath || !isStoredSeparately || shown.startsWith("/") !== folder.shown.startsWith("/")) continue;
+      // The innermost storage decides: a volume hides the node's directories below its target.
+      const enclosing = storages.findLast((each) => pathWithin(each.path, path));
       const isAlreadyVisible =
-        folder.record.NodePath && record.NodePath === posix.join(folder.record.NodePath, subpath);
+        enclosing?.nodePath &&
+        record.NodePath === posix.join(enclosing.nodePath, pathWithin(enclosing.path, path) ?? "");
+      storages.push({ path, nodePath: record.NodePath });
       const Target = posix.join(outer.Target, subpath);
       if (!isAlreadyVisible && !all.some((other) => posix.resolve(other.Target) === Target))
         all.push({ ...outer, Source: path, Target });
