@@ -90,6 +90,7 @@ describe(`a lost node's database is restored from S3 with all that the restore c
     closeSync(file);
   }
 
+  const deployedVolumes: string[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     // each run begins with the hardest case
     const method = round === 0 ? "synchronous" : pick(Object.keys(METHODS) as (keyof typeof METHODS)[]);
@@ -105,12 +106,18 @@ describe(`a lost node's database is restored from S3 with all that the restore c
       const { lab } = fixture;
       const shop = new Shop(lab);
       const backUp = () => shop.creel("backup", "run", `shop_${data}`);
-      await shop.up({
-        volumes: [`${data}:${PGDATA}`, ...others.map((name) => `${name}:/${name}`)],
-        labels: METHODS[method],
-        environment: { POSTGRES_INITDB_ARGS: `--wal-segsize=${segment}` },
-        deploy: { placement: { constraints: ["node.hostname != node1"] } },
-      });
+      // Each round gives the same service a new volume.
+      const accept = deployedVolumes.map((old) => `--accept-loss=data:${old}:${data}`);
+      deployedVolumes.push(data);
+      await shop.up(
+        {
+          volumes: [`${data}:${PGDATA}`, ...others.map((name) => `${name}:/${name}`)],
+          labels: METHODS[method],
+          environment: { POSTGRES_INITDB_ARGS: `--wal-segsize=${segment}` },
+          deploy: { placement: { constraints: ["node.hostname != node1"] } },
+        },
+        ...accept,
+      );
       await shop.sql("alter system set work_mem = '7MB'", "alter system set recovery_min_apply_delay = '1d'");
       await shop.commit();
       if (hasLog) await shop.streams();
