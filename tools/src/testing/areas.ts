@@ -91,7 +91,7 @@ export const AREAS: Record<string, Area> = {
   images: {
     paths: ["images", "build"],
     needs: [...REGISTRY, "ssh", "tmux", "xz", "bzip2"],
-    longNeeds: [...DOCKERD, "mmdebstrap", "podman", "buildah", "umoci", "zstd", "pip3"],
+    longNeeds: [...DOCKERD, "mmdebstrap", "podman", "buildah", "umoci", "zstd", "pip3", "go"],
   },
   trees: {
     paths: ["trees"],
