@@ -160,10 +160,10 @@ describe("PostgreSQL's newest rows survive a prune", function () {
     const file = join(fixture.lab.dir, "shop", "compose.yaml");
     const original = readFileSync(file, "utf8");
     writeFileSync(file, original.replace('"data:', '"data2:').replace('"data":', '"data2":'));
-    await shop.creel("up", "--now", "--yes", "-f", file);
+    await shop.creel("up", "--now", "--yes", "-f", file, "--accept-loss", "data:data:data2");
     assert.match(await pruneVolumes(fixture.lab, "node2"), /Skipped shop_data,/);
     writeFileSync(file, original);
-    await shop.creel("up", "--now", "--yes", "-f", file);
+    await shop.creel("up", "--now", "--yes", "-f", file, "--accept-loss", "data:data2:data");
     assert.equal(await ids(), "1,2");
   });
 });
