@@ -120,7 +120,7 @@ volumes: {data: }`,
     const beside = /orphans_db is no longer in the compose file but still writes to orphans_data.*--prune/;
     assert.match(
       await stack.write(file("store", "", "/var/lib/postgresql/data")).fails("up", "-q"),
-      /data:data:shared: orphans_store and orphans_db would write to volume orphans_data .*--prune/s,
+      /shared:data: orphans_store and orphans_db would write to volume orphans_data .*--prune/s,
     );
     assert.match(await stack.write(file("store")).ok("up", "-q"), beside);
     await stack.ok("service", "rm", "orphans_store");

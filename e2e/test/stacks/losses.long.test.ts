@@ -67,8 +67,8 @@ volumes: {data: {}}`,
     const forum = project("forum");
     await forum.write(compose("")).ok(...UP);
     for (const deploy of ["replicas: 2", "update_config: {order: start-first}"])
-      assert.match(await forum.write(compose(deploy)).fails(...UP), /--accept-loss data:data:shared\n/);
-    await forum.write(compose("replicas: 2")).ok(...UP, "--accept-loss", "data:data:shared");
+      assert.match(await forum.write(compose(deploy)).fails(...UP), /--accept-loss shared:data\n/);
+    await forum.write(compose("replicas: 2")).ok(...UP, "--accept-loss", "shared:data");
     await forum.write(compose("replicas: 3")).ok(...UP);
     await forum.ok("down");
   });

@@ -199,15 +199,15 @@ describe("a manual rollback", () => {
     const container = { mounts: [{ type: "volume", source: "s_v", target: "/var/lib/mysql" }] };
     const sim = deployed([service("web", "web:1"), service("db", "db:1", { container })]);
     const twice = [service("db", "db:1", { container }), service("copy", "db:1", { container })];
-    assert.throws(() => sim.up(twice), /s_copy and s_db would write .* --accept-loss data:v:shared/s);
-    sim.up([service("web", "web:2"), ...twice], { acceptLosses: ["data:v:shared"] });
+    assert.throws(() => sim.up(twice), /s_copy and s_db would write .* --accept-loss shared:v/s);
+    sim.up([service("web", "web:2"), ...twice], { acceptLosses: ["shared:v"] });
     sim.up([service("web", "web:3"), service("db", "db:1", { container })], { prune: true });
     sim.up(undefined);
     assert.deepEqual(
       [sim.images("web"), specOf(sim, "db").name, sim.view.serviceByName("s_copy")],
       ["web:2", "s_db", undefined],
     );
-    assert.match(sim.warnings.join(), /is not rolled back.* --accept-loss data:v:shared/);
+    assert.match(sim.warnings.join(), /is not rolled back.* --accept-loss shared:v/);
   });
 });
 

@@ -220,7 +220,7 @@ export interface StackChange {
 
 /** Something that a change to a stack would lose or expose. */
 export interface Loss {
-  Kind: "data" | "value" | "open" | "project";
+  Kind: "data" | "shared" | "value" | "open" | "project";
   /** Identifies the change in `AcceptLosses`, and in the label `creel.accept-loss`. */
   Name: string;
   Service?: string;

@@ -10,6 +10,7 @@ import { recordOf } from "@creel/shared/kinds/stack-record";
 import { refuseLosses, repositoriesOf, toLoss, withAccepted } from "@creel/shared/losses";
 import { acceptedRisksIn, policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import { removedServices } from "../../../../state/removed-services.ts";
 import type { StoreView } from "../../../../state/store/mod.ts";
@@ -60,7 +61,12 @@ export function runningStack(view: StoreView, name: string, restored: ServiceSpe
     return { ...service, fallbacks, newcomers: newcomersBeside(begun, spec.name) };
   });
   // A migration brings the data that Docker has.
-  return { ...stack, services, removed: migrationOf(view, name) ? [] : removedServices(view, name) };
+  const removed = migrationOf(view, name) ? [] : removedServices(view, name);
+  const otherServices = view
+    .services()
+    .map(({ spec }) => spec)
+    .filter(({ labels }) => labels[STACK_LABEL] !== name && factsIn(labels).runOf === undefined);
+  return { ...stack, services, removed, otherServices };
 }
 
 /** The stack that a deployment finds when it starts: it ends a canary, whose values and mounts are therefore not lost. */

@@ -1,3 +1,4 @@
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 
 /** A service, with what its client has reported about the compose file. */
@@ -16,6 +17,8 @@ export interface ComparedStack {
   services: ComparedService[];
   /** The services that it had earlier. */
   removed?: ComparedService[];
+  /** The services outside the stack, which can mount its volumes too. */
+  otherServices?: ServiceSpec[];
   /** The git repositories that it has been deployed from. The wanted stack has at most one: that of the request. */
   repositories: string[];
   /** The paths on nodes that are recorded as configuration, although tasks may write to them. */

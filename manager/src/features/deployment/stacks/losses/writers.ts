@@ -1,5 +1,6 @@
-// The loss `data:VOLUME:shared`: two database servers would write to the same files.
-import { isDatabaseDirectory } from "@creel/shared/databases";
+// The loss `shared`: two database servers would write to the same files.
+import { databaseServerOf, isDatabaseDirectory, runsDefaultProgram } from "@creel/shared/databases";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { withoutTag } from "@creel/shared/image-reference";
@@ -8,78 +9,113 @@ import { classifyMount } from "@creel/shared/mount-kinds";
 import { isTemplate, mountText, policyOf } from "@creel/shared/policy";
 import { replicasIn } from "../../../../state/feature-state/scaling-rule.ts";
 import { placeOf } from "./data.ts";
-import { type ComparedService, type ComparedStack, shortName } from "./stack.ts";
+import { type ComparedStack, shortName } from "./stack.ts";
 
-/** The services that would write to a database's files at the same time. */
+/** The stack's services that would write to a database's files beside another task. */
 export interface SharedDatabase {
   services: string[];
   loss: Loss;
 }
 
-interface Writer extends ComparedService {
+interface Writer {
+  spec: ServiceSpec;
   mount: Mount;
+  /** An orphan has left the compose file. */
+  origin: "file" | "orphan" | "outside";
 }
+
+/** One way in which two tasks get to write at once. It is new or not by itself: accepting one accepts no other. */
+interface Overlap {
+  id: string;
+  writers: [Writer, ...Writer[]];
+  tasks: string;
+  advice: string;
+}
+
+const ADVICE: Record<Writer["origin"], string> = {
+  file: "Give each service its own volume",
+  orphan: "To replace the service that is no longer in the compose file, use creel up --prune",
+  outside: "Give this stack its own volume, or remove the other service first",
+};
 
 /** A service that keeps running, once for each mount with data that it writes to. Each member has its own volumes. */
-function writersOf(service: ComparedService): Writer[] {
-  const { spec } = service;
+function writersOf(spec: ServiceSpec, origin: Writer["origin"]): Writer[] {
   const { data } = policyOf(spec);
-  const keepsRunning = spec.mode?.$case === "global" || replicasIn(spec) > 0;
+  // With `restart: "no"`, a server is a job that never ends.
+  const keepsRunning =
+    spec.mode?.$case === "replicated"
+      ? replicasIn(spec) > 0
+      : spec.mode?.$case === "global" || databaseServerOf(spec.task.container) !== undefined;
   if (!keepsRunning || data.isCache || spec.task.members) return [];
-  return data.written.map((mount) => ({ ...service, mount }));
+  return data.written.map((mount) => ({ spec, mount, origin }));
 }
 
-/** Writers with the same key run the same program on the same files. A backup tool has another image or command. */
+/** Writers with the same key run the same kind of server, or else the same program, on the same files. */
 function keyOf({ spec: { task }, mount }: Writer): string {
-  const { image, command, args } = task.container;
+  const { container } = task;
+  const line = runsDefaultProgram(container) ? [] : [container.command, container.args];
+  const program = databaseServerOf(container) ?? [withoutTag(container.image), line];
   // Each node has its own files at a path, while services that share a volume run on one node.
   const nodes = classifyMount(mount).storage === "path" ? task.placement?.constraints : [];
-  return JSON.stringify([placeOf(mount), nodes ?? [], withoutTag(image), command, args]);
+  return JSON.stringify([placeOf(mount), nodes ?? [], program]);
 }
 
-/** Which tasks would run at the same time, and how to prevent that. */
-function overlapOf({ spec, mount }: Writer, others: Writer[]): { tasks: string; advice: string } | undefined {
-  if (others.length > 0)
-    return {
-      tasks: [spec.name, ...others.map((other) => other.spec.name)].join(" and "),
-      advice: others.some(({ isOrphan }) => isOrphan)
-        ? "To replace the service that is no longer in the compose file, use creel up --prune"
-        : "Give each service its own volume",
-    };
-  const { copies } = policyOf(spec);
-  if (copies.shareNode && !isTemplate(mount.source))
-    return {
-      tasks: `the replicas of ${spec.name}`,
-      advice: "Run one replica, or give each its own volume, with {{.Task.Slot}} in the volume's name",
-    };
-  if (!copies.wantsStartFirst && !copies.rollsBackStartFirst) return undefined;
+function overlapOfPair(own: Writer, other: Writer): Overlap {
+  const names = [own.spec.name, other.spec.name];
   return {
-    tasks: `the old and the new task of ${spec.name}`,
-    advice: "Remove order: start-first from that service",
+    id: [placeOf(own.mount), ...names.toSorted()].join(" "),
+    writers: [own, other],
+    tasks: names.join(" and "),
+    advice: ADVICE[other.origin],
   };
 }
 
-function sharedDatabases(stack: ComparedStack): SharedDatabase[] {
-  return [...Map.groupBy(stack.services.flatMap(writersOf), keyOf).values()].flatMap((writers) => {
-    const database = writers.find(({ spec, mount }) =>
-      isDatabaseDirectory(spec.task.container, mount.target),
-    );
-    if (!database) return [];
-    const { spec, mount } = database;
-    const others = writers.filter((other) => other.spec !== spec);
-    const overlap = overlapOf(database, others);
-    if (!overlap) return [];
-    const loss = newLoss("data", [shortName(stack, placeOf(mount)), "shared"], {
-      service: spec.name,
-      text: `${overlap.tasks} would write to ${mountText(mount)} at the same time, which corrupts a database`,
-      advice: overlap.advice,
-    });
-    return { services: writers.map((each) => each.spec.name), loss };
-  });
+function overlapsWithItself(own: Writer): Overlap[] {
+  const { spec, mount } = own;
+  const { copies } = policyOf(spec);
+  const overlap = (tasks: string, advice: string): Overlap[] => [
+    { id: `${placeOf(mount)} ${tasks}`, writers: [own], tasks, advice },
+  ];
+  return [
+    ...(copies.shareNode && !isTemplate(mount.source)
+      ? overlap(`the replicas of ${spec.name}`, "Run one replica of that service")
+      : []),
+    ...(copies.wantsStartFirst || copies.rollsBackStartFirst
+      ? overlap(`the old and the new task of ${spec.name}`, "Remove order: start-first from that service")
+      : []),
+  ];
 }
 
-/** The databases that get a second writer. */
+/** The overlaps that a service of the stack takes part in. */
+function overlapsIn({ services, otherServices = [] }: ComparedStack): Overlap[] {
+  const all = [
+    ...services.flatMap(({ spec, isOrphan }) => writersOf(spec, isOrphan ? "orphan" : "file")),
+    ...otherServices.flatMap((spec) => writersOf(spec, "outside")),
+  ];
+  return [...Map.groupBy(all, keyOf).values()]
+    .filter((writers) =>
+      writers.some(({ spec, mount }) => isDatabaseDirectory(spec.task.container, mount.target)),
+    )
+    .flatMap((writers) =>
+      writers.flatMap((own, index) => {
+        if (own.origin === "outside") return [];
+        const others = writers.slice(index + 1).filter(({ spec }) => spec !== own.spec);
+        return [...others.map((other) => overlapOfPair(own, other)), ...overlapsWithItself(own)];
+      }),
+    );
+}
+
+/** The databases that get another writer. */
 export function newlySharedDatabases(running: ComparedStack, wanted: ComparedStack): SharedDatabase[] {
-  const known = sharedDatabases(running).map(({ loss }) => loss.name);
-  return sharedDatabases(wanted).filter(({ loss }) => !known.includes(loss.name));
+  const known = new Set(overlapsIn(running).map(({ id }) => id));
+  return overlapsIn(wanted)
+    .filter(({ id }) => !known.has(id))
+    .map(({ writers, tasks, advice }) => {
+      const [{ spec, mount }] = writers;
+      const text = `${tasks} would write to ${mountText(mount)} at the same time, which corrupts a database`;
+      return {
+        services: writers.filter(({ origin }) => origin !== "outside").map((each) => each.spec.name),
+        loss: newLoss("shared", [shortName(wanted, placeOf(mount))], { service: spec.name, text, advice }),
+      };
+    });
 }
