@@ -313,8 +313,11 @@ describe("faults that leave the machines running, under a database and its clien
       await until("an alert", async () => alertsAt(path).length > 0);
       await allIsWell();
       const texts = alertsAt(path).map(({ Summary, Causes }) => [Summary, ...Causes].join("\n"));
-      assert.equal(texts.length, 1, texts.join("\n\n"));
-      assert.match(texts[0] ?? "", alert);
+      // A node that is partly reachable gets a second alert when it goes down.
+      const hasEscalated =
+        /is only partly reachable\n/.test(texts[0] ?? "") && / is down\n/.test(texts[1] ?? "");
+      assert.equal(texts.length, hasEscalated ? 2 : 1, texts.join("\n\n"));
+      for (const text of texts) assert.match(text, alert);
       assert.deepEqual(await processes(kept), before, "tasks were stopped that could have gone on");
     });
   }
