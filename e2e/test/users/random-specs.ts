@@ -209,11 +209,11 @@ async function tryWish(
     serve("replaced", 80)[2],
   ].join("; ");
   if (asFile) {
-    const { code, stdout, stderr } = await user.creel.run([
-      "up",
-      "-d",
-      ...world.project(stack, fileOf(key, options, probe)),
-    ]);
+    const up = ["up", "-d", ...world.project(stack, fileOf(key, options, probe))];
+    const first = await user.creel.run(up);
+    // The new service may count as a renamed one. Accepting that loss must give no access either.
+    const accepted = /--accept-loss .*/.exec(first.stderr)?.[0].split(" ");
+    const { code, stdout, stderr } = accepted ? await user.creel.run([...up, ...accepted]) : first;
     if (code !== 0) return refusal(stdout + stderr);
   } else {
     const { status, text } = await user.call(
