@@ -1,7 +1,16 @@
 // Guarantee 6: no deployment or rollback removes a site's protection or a variable's value.
 import { accepts, isCommand } from "../history.ts";
 import type { ObservedService, Outcome } from "../observation.ts";
-import { type Checker, isStackCommand, keyOf, lastingServices, scopeOf, stepsOn } from "./facts.ts";
+import {
+  type Checker,
+  isPromotion,
+  isStackCommand,
+  keyOf,
+  lastingServices,
+  scopeOf,
+  startsCanary,
+  stepsOn,
+} from "./facts.ts";
 import { newDeployments } from "./releases.ts";
 
 const ALLOW = "creel.http.allow";
@@ -19,6 +28,8 @@ function secretOf({ Spec }: ObservedService): string | undefined {
 export function protections(): Checker {
   /** The repositories from which the stack has been deployed. */
   const origins = new Set<string>();
+  /** The value that the last canary has asked for. */
+  let ofCanary: string | undefined;
   return (round, report) => {
     const [step, second] = round.steps.filter(isStackCommand);
     const isForeign = (each: Outcome): boolean =>
@@ -28,6 +39,8 @@ export function protections(): Checker {
     const isRefusable = step !== undefined && isForeign(step);
     for (const each of round.steps)
       if (isCommand(each, "up") && !isForeign(each)) origins.add(each.checkout.origin);
+    for (const each of round.steps)
+      if (startsCanary(each) && each.exitCode === 0) ofCanary = each.checkout.env[VARIABLE];
     if (!step || second) return;
     if (isRefusable && isCommand(step, "up", "down")) {
       const removed = [...round.before.services.keys()].filter(
@@ -68,7 +81,8 @@ export function protections(): Checker {
           "6-database-published",
           isPublic(after) && !accepts(step, `open:${keyOf(name)}:5432`) && `${name} is public`,
         );
-      if (secretOf(before) !== undefined && !accepts(step, `value:${VARIABLE}`))
+      const isPromoted = isPromotion(step) && secretOf(after) === ofCanary;
+      if (secretOf(before) !== undefined && !isPromoted && !accepts(step, `value:${VARIABLE}`))
         report(`6-value-lost-by-${command}`, whyValueLost(step, before, after));
     }
   };
