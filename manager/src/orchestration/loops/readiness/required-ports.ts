@@ -24,12 +24,39 @@ export interface MissingPorts {
 const hasBeenReady = ({ runningSince, desiredState }: TaskRecord): boolean =>
   runningSince > 0 && desiredState !== TaskState.TASK_STATE_REMOVE;
 
-/** The other task of the slot that gets traffic, or else the last that was ready. A cancelled update may have left a later one. */
+/**
+ * The other task of the slot that gets traffic, or else the last that was ready. A cancelled update may have left a later one.
+ *
+ * A slot that is new, or has had only a broken version, takes an old replica from another slot. Otherwise its task would be ready
+ * without listening, and the update would stop the replicas that serve on the strength of that.
+ */
 export function predecessorOf(view: StoreView, service: Service, task: TaskRecord): TaskRecord | undefined {
   // a canary needs the ports of the old version
   const slot = (task.specVersion === service.specVersion ? wholeSlot : tasksInSlot)(view, service, task);
   const earlier = slot.filter((each) => each.id !== task.id && hasBeenReady(each));
-  return earlier.findLast(acceptsTraffic) ?? earlier.at(-1);
+  const own = earlier.findLast(acceptsTraffic) ?? earlier.at(-1);
+  if (task.specVersion !== service.specVersion || (own && servedDeclaredPort(service, own))) return own;
+  const other = servingOldReplica(view, service);
+  return other && other.specVersion !== own?.specVersion ? other : own;
+}
+
+function servedDeclaredPort({ spec }: Service, { listeners }: TaskRecord): boolean {
+  return [...targetPorts(spec).values()].some((port) => listeners?.open.includes(port));
+}
+
+/** A task of an earlier version that serves a published or routed port, or did when the unfinished update began. */
+function servingOldReplica(view: StoreView, service: Service): TaskRecord | undefined {
+  const { updateStatus, specVersion } = service;
+  if (!updateStatus || updateStatus.completedAt > 0 || targetPorts(service.spec).size === 0) return undefined;
+  return view
+    .recordsOfService(service.id)
+    .findLast(
+      (each) =>
+        each.specVersion !== specVersion &&
+        hasBeenReady(each) &&
+        (acceptsTraffic(each) || each.updatedAt >= updateStatus.startedAt) &&
+        servedDeclaredPort(service, each),
+    );
 }
 
 /** Undefined if the task serves all required ports, or is not observed. */
