@@ -190,6 +190,15 @@ describe("bulk streams", () => {
     assertCutOff(await shrinking());
   });
 
+  it("fail an export at a file that shrinks", async () => {
+    await runWithTree("shrinking");
+    // The export stalls in this file, which is the first of the root directory.
+    await cli.ok("exec", "shrinking", "mv", "/tree/large", "/.a");
+    const exported = await stall("shrinking/export");
+    await cli.ok("exec", "shrinking", "sh", "-c", ": > /.a");
+    assertCutOff(await exported());
+  });
+
   it("have all files of a log whose container is removed meanwhile", async () => {
     const line = "x".repeat(1000);
     const script = `for i in $(seq 1 4000); do echo $i ${line}; done`;

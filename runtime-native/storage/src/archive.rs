@@ -43,7 +43,7 @@ pub fn of_the_kernel(file: &OwnedFd) -> io::Result<bool> {
 }
 
 /// Writes the file `name` of the open directory `dir`, with everything below it, as an archive in which it is named
-/// `path`. File owners are converted by `owners`. Follows no links. Fails if a file shrinks while it is read.
+/// `path`. File owners are converted by `owners`. Follows no links.
 pub fn write_archive(
     dir: &OwnedFd,
     name: &OsStr,
@@ -53,7 +53,6 @@ pub fn write_archive(
 ) -> io::Result<()> {
     let mut writer = ArchiveWriter::new(out);
     writer.owners = owners;
-    writer.pads = false;
     if let Some(directory) = writer.entry(dir, name, path)? {
         writer.children(directory, path)?;
     }
@@ -76,7 +75,7 @@ pub fn write_root(
     writer.finish()
 }
 
-/// An archive that is being written.
+/// An archive that is being written. It fails if a file shrinks while it is read.
 pub(crate) struct ArchiveWriter<'a> {
     /// Never dropped: that would write the end of the archive, and make one that has failed look complete.
     archive: ManuallyDrop<Builder<&'a mut dyn Write>>,
@@ -86,24 +85,15 @@ pub(crate) struct ArchiveWriter<'a> {
     pub(crate) max_mtime: Option<i64>,
     /// Whether a container may replace or resize files meanwhile.
     pub(crate) is_live: bool,
-    /// Whether a file that shrinks is padded with zeros, so that one truncated log does not fail a whole file system.
-    pads: bool,
 }
 
 /// Stands for the end of a file that has shrunk, after its size was written in the header.
-struct LostEnd<'a> {
-    path: &'a Path,
-    pads: bool,
-}
+struct LostEnd<'a>(&'a Path);
 
 impl io::Read for LostEnd<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if !self.pads {
-            let text = format!("{} shrank while it was read", self.path.display());
-            return Err(io::Error::other(text));
-        }
-        buffer.fill(0);
-        Ok(buffer.len())
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        let text = format!("{} shrank while it was read", self.0.display());
+        Err(io::Error::other(text))
     }
 }
 
@@ -115,7 +105,6 @@ impl<'a> ArchiveWriter<'a> {
             owners: None,
             max_mtime: None,
             is_live: true,
-            pads: true,
         }
     }
 
@@ -205,11 +194,7 @@ impl<'a> ArchiveWriter<'a> {
             if let Some(map) = sparse::map(&file, size)? {
                 return self.finish_sparse(header, path, &map, &attributes, &file);
             }
-            let lost = LostEnd {
-                path,
-                pads: self.pads,
-            };
-            let mut data = io::Read::take(io::Read::chain(file, lost), size);
+            let mut data = io::Read::take(io::Read::chain(file, LostEnd(path)), size);
             header.set_size(size);
             return self.finish_header(header, path, None, &attributes, &mut data);
         }
@@ -296,11 +281,7 @@ impl<'a> ArchiveWriter<'a> {
             record("realsize", map.file_size().to_string().as_bytes()),
         ];
         header.set_size(map.archived_size());
-        let lost = LostEnd {
-            path,
-            pads: self.pads,
-        };
-        self.write(header, extended, attributes, &mut map.read(file, lost))
+        self.write(header, extended, attributes, &mut map.read(file, LostEnd(path)))
     }
 
     fn write(
