@@ -15,7 +15,7 @@ import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_opti
 import { digestOf } from "@creel/shared/image-reference";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
-import { createdPaths, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { createdPaths, nodesWithPath, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -121,8 +121,7 @@ function withMigratedImages(view: ClusterView, stack: string): string[] | undefi
 }
 
 function toPath(stored: StackPath): RecordedPath {
-  const { path, absolute, kind, volume, subpath, nodePath, nodeIds, users, created, gitTree } = stored;
-  const used = [...new Set(Object.values(users))];
+  const { path, absolute, kind, volume, subpath, nodePath, created, gitTree } = stored;
   return {
     Path: path,
     Absolute: absolute || undefined,
@@ -132,7 +131,7 @@ function toPath(stored: StackPath): RecordedPath {
     NodePath: nodePath || undefined,
     Created: created,
     ...(gitTree && { GitTree: gitTree }),
-    NodeIDs: used.length > 0 ? used : nodeIds,
+    NodeIDs: nodesWithPath(stored),
   };
 }
 

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { PathKind, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import { write } from "@creel/shared/kind";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { RequestChecks } from "../../src/control/proposal.ts";
 import { procedureLoop } from "../../src/features/base/procedures/workflow.ts";
 import { DRAIN } from "../../src/features/operations/drains/steps.ts";
@@ -63,6 +66,20 @@ describe("a drain", () => {
     const id = start({ retire: true, successorId: others[0]?.id });
     cluster.run(120_000);
     assert.match(procedureOf(cluster, id).message, /is drained, and stays in the cluster/);
+  });
+
+  it("refuses to retire a node on which one of several replicas has its data directory", () => {
+    const container = { mounts: [{ type: "bind", source: "/srv/db", target: "/db" }] };
+    const mode = { $case: "replicated", value: { replicas: 3 } } as const;
+    cluster.up([service("web", "web:2", { container, mode, task: { placement: { maxReplicas: 1 } } })]);
+    const paths = [{ path: "./db", nodePath: "/srv/db", kind: PathKind.PATH_KIND_DATA }];
+    cluster.apply(write([STACK_RECORDS.put(StackRecord.fromPartial({ id: "s", paths }))]));
+    cluster.run(1_000);
+    const successorId = cluster.view.nodes().find(({ id }) => id !== nodeId)?.id;
+    assert.throws(
+      () => start({ retire: true, successorId }),
+      /cannot be retired: .* its data is in \/srv\/db .* --reset-path \.\/db/,
+    );
   });
 
   it("begins no step that a feature holds", () => {

@@ -16,6 +16,12 @@ export function isNodeData({ kind, nodePath }: StackPath): boolean {
   return kind === PathKind.PATH_KIND_DATA && nodePath !== "";
 }
 
+/** The nodes that have a path: those on which tasks have mounted it, or else those that had it when it was recorded. */
+export function nodesWithPath({ users, nodeIds }: StackPath): string[] {
+  const used = [...new Set(Object.values(users))];
+  return used.length > 0 ? used : nodeIds;
+}
+
 /** The data directories that nodes have created for a stack. */
 export function createdPaths(view: View, stack: string): StackPath[] {
   return recordOf(view, stack)?.paths.filter((path) => path.created && isNodeData(path)) ?? [];

@@ -1,5 +1,6 @@
 import type { NodeSpec } from "@creel/shared/api/nodes";
 import { invalid } from "@creel/shared/errors";
+import { describeDrainImpact } from "@creel/shared/retirement";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -11,7 +12,7 @@ import { collect, parseDuration } from "../../options/values.ts";
 import { defineInspect } from "../../output/inspect.ts";
 import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
-import { dataDirectoriesOn, describeDrainImpact } from "./data-directories.ts";
+import { dataDirectoriesOn } from "./data-directories.ts";
 import { type DrainOptions, drainNode } from "./drain.ts";
 import { findNode } from "./find.ts";
 import { warnOfStoppedServices } from "./move-volumes.ts";

@@ -2,12 +2,13 @@ import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
 import { retryOutOfSequence } from "@creel/shared/backoff";
 import { invalid } from "@creel/shared/errors";
+import { describeDrainImpact, immovableData } from "@creel/shared/retirement";
 import type { Context } from "../../context.ts";
 import { nodeReadinessProblem, sshTargetOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";
 import { Client } from "../../rest/client.ts";
-import { dataDirectoriesOn, describeDrainImpact } from "./data-directories.ts";
+import { dataDirectoriesOn } from "./data-directories.ts";
 import { findNode } from "./find.ts";
 import { volumesOn } from "./move-volumes.ts";
 
@@ -42,13 +43,15 @@ export async function planRetirement(context: Context, given: string): Promise<R
   if (others.length === 0)
     throw invalid(`${name} cannot be retired because no other node is ready: add one with creel node add`);
   const { moving, staying } = await volumesOn(context, node.ID);
-  if (moving.length > 0 && node.Status.State !== "ready")
-    throw invalid(
-      `${name} is ${node.Status.State}, and has the data of ${namesOf(moving)}: start it, or restore the data elsewhere with creel backup restore`,
-    );
-  const folders = await dataDirectoriesOn(context.client, node.ID);
-  const tied = folders.find(({ pinnedBy }) => pinnedBy);
-  if (tied) throw invalid(`${name} cannot be retired: ${describeDrainImpact(tied, name)}`);
+  const directories = await dataDirectoriesOn(context.client, node.ID);
+  const volumes = moving.map(({ Name }) => Name);
+  const blocker = immovableData({
+    hostname: name,
+    isReady: node.Status.State === "ready",
+    volumes,
+    directories,
+  });
+  if (blocker) throw invalid(`${name} cannot be retired: ${blocker}`);
   const taskLines = await planTasks(context, node, moving);
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");
   // Promote a worker if an even number of managers would remain, which tolerates no more failures than one manager fewer.
@@ -61,10 +64,12 @@ export async function planRetirement(context: Context, given: string): Promise<R
       ? (candidates.find(sshTargetOf) ?? candidates[0])
       : undefined;
   const notes = [
-    ...folders.map((each) => `WARNING: ${describeDrainImpact(each, name)}.`),
+    ...directories.map((each) => `WARNING: ${describeDrainImpact(each, name)}.`),
     ...(await trafficWarnings(context.client, node)),
     ...(staying.length > 0
-      ? [`These volumes are specific to the machine and are not moved: ${namesOf(staying)}.`]
+      ? [
+          `These volumes are specific to the machine and are not moved: ${staying.map(({ Name }) => Name).join(", ")}.`,
+        ]
       : []),
     ...(node.Spec.Role === "manager" && !successor && managers.length === 2
       ? ["Two managers remain, and quorum requires both: add a third with creel node add --role manager."]
@@ -93,8 +98,6 @@ async function trafficWarnings(client: Client, { Description, Status }: Node): P
     "Downloads and WebSockets that it still proxies to other nodes will be disconnected.",
   ];
 }
-
-const namesOf = (volumes: ClusterVolume[]): string => volumes.map(({ Name }) => Name).join(", ");
 
 async function planTasks({ client }: Context, node: Node, moving: ClusterVolume[]): Promise<string[]> {
   const plan = await retryOutOfSequence(async () => {

@@ -1,38 +1,48 @@
 // Finds the service data on a node, and moves its volumes to other nodes.
 
-import { isWithin } from "@creel/shared/data-files";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
-import { isNodeData, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { isNodeData, nodesWithPath, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
+import { type NodeData, type NodeDirectory, pinningPath } from "@creel/shared/retirement";
 import { isActive, operationsIn, replacementText, replacesData } from "../../../state/locations/mod.ts";
-import { isAwaited, isPerNode, type StoreView, stackOf } from "../../../state/store/mod.ts";
+import { isAwaited, isLive, isPerNode, isReady, type StoreView, stackOf } from "../../../state/store/mod.ts";
 import type { Progress, Turn } from "../../base/procedures/procedure.ts";
 import { allRecordedInstances, isPerNodeInstance } from "../../volume-inventory/instances.ts";
 import { abortOperation, assignOperationIds, moveOf } from "../../volume-inventory/operations.ts";
 
 /** The volumes with the data of services. Those of global services belong to the node. */
-export function movableVolumes(view: StoreView, nodeId: string): string[] {
+function movableVolumes(view: StoreView, nodeId: string): string[] {
   return allRecordedInstances(view)
     .filter((each) => each.nodeId === nodeId && !isPerNodeInstance(each))
     .map(({ name }) => name);
 }
 
-/** Describes a service that a host directory pins to the node, if any. Creel does not move directories. */
-export function describePinnedDirectory(view: StoreView, nodeId: string): string | undefined {
-  for (const service of view.services()) {
-    const { name, task } = service.spec;
-    if (isPerNode(service) || policyOf(service.spec).data.isCache) continue;
-    const path = view
-      .of(STACK_RECORDS)
-      .get(stackOf(service) ?? "")
-      ?.paths.filter((each) => isNodeData(each) && [...new Set(Object.values(each.users))].join() === nodeId)
-      .find(({ nodePath }) => task.container.mounts.some(({ source }) => isWithin(nodePath, source)));
-    if (path) return `${name} has its data in ${path.nodePath} there`;
-  }
-  return undefined;
+/** The recorded directories that pin a service to the node. */
+function pinnedDirectories(view: StoreView, service: Service, nodeId: string): NodeDirectory[] {
+  if (isPerNode(service) || policyOf(service.spec).data.isCache) return [];
+  const recorded = (view.of(STACK_RECORDS).get(stackOf(service) ?? "")?.paths ?? [])
+    .filter(isNodeData)
+    .map((each) => ({ ...each, nodeIds: nodesWithPath(each) }));
+  const runsThere = view.recordsOfService(service.id).some((task) => task.nodeId === nodeId && isLive(task));
+  return service.spec.task.container.mounts.flatMap(({ source }) => {
+    const pinnedBy = pinningPath(recorded, source, { nodeId, runsThere });
+    return pinnedBy ? { service: service.spec.name, path: source, pinnedBy } : [];
+  });
+}
+
+/** The data of services that is on the node. */
+export function dataOn(view: StoreView, node: Node): NodeData {
+  return {
+    hostname: hostnameOf(node),
+    isReady: isReady(node),
+    volumes: movableVolumes(view, node.id),
+    directories: view.services().flatMap((service) => pinnedDirectories(view, service, node.id)),
+  };
 }
 
 /** Moves the volumes to other nodes, one after the other. */

@@ -5,10 +5,11 @@ import { type DrainNode, NodeDrain } from "@creel/shared/gen/cluster/v1/procedur
 import { ABSENT, write } from "@creel/shared/kind";
 import { PROCEDURES } from "@creel/shared/kinds/procedures";
 import { hostnameOf } from "@creel/shared/node-name";
+import { immovableData } from "@creel/shared/retirement";
 import type { Proposal, RequestContext } from "../../../control/proposal.ts";
-import { isReady, type StoreView } from "../../../state/store/mod.ts";
+import type { StoreView } from "../../../state/store/mod.ts";
 import { newProcedure, runningProcedures } from "../../base/procedures/procedure.ts";
-import { describePinnedDirectory, movableVolumes } from "./data.ts";
+import { dataOn } from "./data.ts";
 import { DRAIN, MAX_BALANCER_WAIT_MS } from "./steps.ts";
 
 /** Starts a drain or retirement. If an equivalent one is already running, returns its id instead. */
@@ -39,11 +40,9 @@ function retirementBlocker(view: StoreView, node: Node, successorId: string): st
     drain?.request.retire ? drain.request.nodeId : [],
   );
   const others = view.nodes().filter(({ id }) => id !== node.id && !leaving.includes(id));
-  const [volume] = movableVolumes(view, node.id);
   const hasSuccessor = others.some(({ id }) => id === successorId);
   if (successorId !== "" && !hasSuccessor) return "its successor does not stay in the cluster";
   if (!hasSuccessor && !others.some(({ spec }) => spec.role === NodeRole.NODE_ROLE_MANAGER))
     return "it is the last manager, and has no successor";
-  if (volume && !isReady(node)) return `it is not ready, and has the data of ${volume}`;
-  return describePinnedDirectory(view, node.id);
+  return immovableData(dataOn(view, node));
 }

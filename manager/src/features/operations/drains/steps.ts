@@ -5,12 +5,13 @@ import { Availability, type Node, NodeRole } from "@creel/shared/gen/cluster/v1/
 import type { NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
+import { immovableData } from "@creel/shared/retirement";
 import { taskName } from "../../../diagnostics/causes/format.ts";
 import { serviceVerdicts } from "../../../diagnostics/status/verdicts.ts";
 import { forgetDispensableVolumesOn } from "../../../state/locations/mod.ts";
 import { isDown, isDrained, isReady, occupiesNode } from "../../../state/store/mod.ts";
 import type { ProcedureType, Progress, StepIo, Turn } from "../../base/procedures/procedure.ts";
-import { cancelMove, describePinnedDirectory, movableVolumes, moveVolumes } from "./data.ts";
+import { cancelMove, dataOn, moveVolumes } from "./data.ts";
 
 /** Upper limit on the wait for an external load balancer. */
 export const MAX_BALANCER_WAIT_MS = 86_400_000;
@@ -183,11 +184,12 @@ function remove(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   const node = view.node(data.request.nodeId);
   if (!node) return {};
   if (!isDrained(node)) return reactivated(turn);
-  const [volume] = movableVolumes(view, node.id);
+  const left = dataOn(view, node);
+  const [volume] = left.volumes;
   const problem =
     (node.manager && "it is a manager again") ||
     (volume && `it has the data of ${volume}`) ||
-    describePinnedDirectory(view, node.id);
+    immovableData(left);
   if (problem) return { failure: `${procedure.subject} stays in the cluster: ${problem}` };
   return {
     actions: [
