@@ -266,4 +266,19 @@ describe("a service update and its ports", () => {
     assert.equal(sim.live("w").length, 2);
     assert.equal(sim.outcome, "completed: silent");
   });
+
+  it("adds the first passive replica only with --force", () => {
+    const addPassive = (forceUpdate: number): Web => {
+      const sim = new Web(replicas(1));
+      sim.change("silent", { ...replicas(2), task: { forceUpdate } }, 0);
+      for (let round = 0; round < 60; round++) {
+        const active = sim.live("w").find(({ slot }) => slot === 1);
+        if (active) sim.listen(active, { open: [80] });
+        sim.run(10_000, 1_000);
+      }
+      return sim;
+    };
+    assert.match(addPassive(0).web.updateStatus?.message ?? "", /To update anyway: --force/);
+    assert.equal(addPassive(1).outcome, "completed: silent");
+  });
 });
