@@ -1,71 +1,16 @@
 import assert from "node:assert/strict";
 import { ConfigReference } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
-import { Deploy, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { hasEnded, stackValue } from "@creel/shared/kinds/deployment";
+import { stackValue } from "@creel/shared/kinds/deployment";
 import { removalsOf } from "../../src/features/deployment/removals/requests.ts";
-import { findLosses } from "../../src/features/deployment/stacks/losses/find.ts";
-import type { ComparedStack } from "../../src/features/deployment/stacks/losses/stack.ts";
-import { Cluster } from "./cluster.ts";
-
-interface Keys {
-  image?: string;
-  /** `SOURCE:TARGET[:ro]` */
-  volumes?: string[];
-  env?: string[];
-  args?: string[];
-  dir?: string;
-  /** By key: the unset variable. */
-  unset?: Record<string, string>;
-  /** Without `creel.`. */
-  labels?: Record<string, string>;
-  /** Container ports that the file publishes without an address. */
-  ports?: number[];
-  declaredPorts?: number[];
-  /** The address of the declared ports. */
-  hostIp?: string;
-  replicas?: number;
-  maxReplicas?: number;
-  order?: "start-first";
-  isJob?: boolean;
-}
-type Services = Record<string, Keys>;
-
-function servicesOf(services: Services): StackService[] {
-  return Object.entries(services).map(([key, keys]) => {
-    const { image = "app:1", volumes = [], env = [], args = [], unset = {}, labels = {} } = keys;
-    const { ports = [], declaredPorts = [], hostIp = "", dir = "", replicas = 1, maxReplicas, order } = keys;
-    const mounts = volumes.map((text) => {
-      const [source = "", target = "", mode] = text.split(":");
-      return { type: source.startsWith("/") ? "bind" : "volume", source, target, readOnly: mode === "ro" };
-    });
-    const own = Object.entries(labels).map(([name, value]) => [`creel.${name}`, value]);
-    return StackService.fromPartial({
-      spec: {
-        name: `s_${key}`,
-        labels: { "com.docker.stack.namespace": "s", ...Object.fromEntries(own) },
-        mode: keys.isJob
-          ? { $case: "replicatedJob", value: { totalCompletions: 1, maxConcurrent: 1 } }
-          : { $case: "replicated", value: { replicas } },
-        update: order && { order },
-        task: {
-          container: { image, mounts, env, args, dir },
-          placement: maxReplicas ? { maxReplicas } : undefined,
-        },
-        endpoint: {
-          ports: [...ports, ...declaredPorts].map((targetPort) => ({ protocol: "tcp", targetPort, hostIp })),
-        },
-      },
-      fallbacks: Object.entries(unset).map(([key, unset]) => ({ key, unset })),
-      undeclaredPorts: ports,
-    });
-  });
-}
-
-function stackOf(services: Services): ComparedStack {
-  const rest = { repositories: [], configurationPaths: ["/srv/app.conf"], acceptsPublicDatabases: false };
-  return { name: "s", services: servicesOf(services), ...rest };
-}
+import {
+  type Change,
+  describeChanges,
+  type Keys,
+  LossCluster,
+  type Services,
+  servicesOf,
+} from "./loss-cluster.ts";
 
 const db = (...volumes: string[]): Services => ({ db: { volumes } });
 const web = (keys: Keys): Services => ({ web: keys });
@@ -74,25 +19,13 @@ const site = (labels: Record<string, string>, more: Keys = {}): Services => {
   const all = Object.entries({ hosts: "a.test", port: "80", ...labels });
   return web({ labels: Object.fromEntries(all.map(([name, value]) => [`http.${name}`, value])), ...more });
 };
-const postgres = (keys: Keys = {}): Keys => ({
-  image: "postgres:17",
-  volumes: ["s_a:/var/lib/postgresql/data"],
-  ...keys,
-});
-const redis = (args: string, keys: Keys = {}): Keys => ({
-  image: "redis:7",
-  volumes: ["s_a:/data"],
-  args: args.split(" ").filter(Boolean),
-  ...keys,
-});
 const MOVED = "data:a@/data:a@/srv/files";
 const AUTH = { "basic-auth": "users" };
 const ADMIN = { "admin.hosts": "a.test", "admin.paths": "/admin", "admin.basic-auth": "users" };
 const KEY = { "environment.KEY": "KEY" };
 const API = { api: { labels: { "http.hosts": "a.test", "http.paths": "/api" } } };
 
-/** The change, the running and the wanted services, and the names of the losses. */
-const CHANGES: [string, Services, Services, string][] = [
+const CHANGES: Change[] = [
   ["a renamed volume", db("s_a:/data"), db("s_b:/data"), "data:a:b"],
   ["a volume with the stack's prefix removed", db("s_a:/data"), db("a:/data"), "data:s_a:a"],
   ["a path in place of a volume", db("s_a:/data"), db("/srv/my data:/data/"), "data:a:/srv/my_data"],
@@ -312,194 +245,43 @@ const CHANGES: [string, Services, Services, string][] = [
     "",
   ],
 
-  ["a second replica of a database", { db: postgres() }, { db: postgres({ replicas: 2 }) }, "shared:a"],
-  [
-    "a first deployment of a database with start-first",
-    {},
-    { db: postgres({ order: "start-first" }) },
-    "shared:a",
-  ],
-  ["a copy of a database's service", { db: postgres() }, { db: postgres(), test: postgres() }, "shared:a"],
-  [
-    "replicas of a database with PGDATA on a path",
-    {},
-    { db: postgres({ replicas: 2, volumes: ["/srv/pg:/pg"], env: ["PGDATA=/pg/17"] }) },
-    "shared:/srv/pg",
-  ],
-  ["a third replica of a database", { db: postgres({ replicas: 2 }) }, { db: postgres({ replicas: 3 }) }, ""],
-  ["a replica of a database on each node", {}, { db: postgres({ replicas: 2, maxReplicas: 1 }) }, ""],
-  [
-    "replicas of a database with their own volumes and a common archive",
-    {},
-    {
-      db: postgres({ replicas: 2, volumes: ["a-{{.Task.Slot}}:/var/lib/postgresql/data", "s_wal:/archive"] }),
-    },
-    "",
-  ],
-  ["a backup tool in a database's image", {}, { db: postgres(), backup: postgres({ args: ["wal-g"] }) }, ""],
-  ["a copy of a database with other flags", {}, { db: redis(""), copy: redis("--port 6380") }, "shared:a"],
-  ["a copy that names the server", {}, { db: redis(""), copy: redis("redis-server /a.conf") }, "shared:a"],
-  [
-    "a copy that starts the server from a shell",
-    {},
-    { db: redis(""), copy: redis("sh -c chown redis /data; exec /usr/bin/redis-server") },
-    "shared:a",
-  ],
-  [
-    "a fork of a database beside it",
-    {},
-    { db: redis(""), new: redis("", { image: "valkey/valkey" }) },
-    "shared:a",
-  ],
-  ["a database that is a job", {}, { db: redis(""), copy: redis("", { isJob: true }) }, "shared:a"],
-  [
-    "replicas of a built database",
-    {},
-    { db: redis("redis-server", { image: "s_db", replicas: 2 }) },
-    "shared:a",
-  ],
-  [
-    "replicas of a database whose argument names its directory",
-    {},
-    { db: redis("--dir /store", { volumes: ["s_a:/store"], replicas: 2 }) },
-    "shared:a",
-  ],
-  [
-    "a copy of a database that has start-first",
-    { db: postgres({ order: "start-first" }) },
-    { db: postgres({ order: "start-first" }), test: postgres() },
-    "shared:a",
-  ],
-  [
-    "replicas of a database that has start-first",
-    { db: postgres({ order: "start-first" }) },
-    { db: postgres({ order: "start-first", replicas: 2 }) },
-    "shared:a",
-  ],
-  [
-    "a third service on a database's files",
-    { a: postgres(), b: postgres() },
-    { a: postgres(), b: postgres(), c: postgres() },
-    "shared:a",
-  ],
-  ["one writer fewer", { a: postgres(), b: postgres(), c: postgres() }, { b: postgres(), c: postgres() }, ""],
-  [
-    "a backup tool that logs in as postgres",
-    {},
-    { db: postgres(), backup: postgres({ args: ["sh", "-c", "pg_basebackup -U postgres -d postgres"] }) },
-    "",
-  ],
-  [
-    "a backup tool that is named after the database",
-    {},
-    { db: postgres(), backup: postgres({ image: "prodrigestivill/postgres-backup-local" }) },
-    "",
-  ],
-  [
-    "jobs that prepare a database's files",
-    {},
-    {
-      db: redis("", { image: "mysql", volumes: ["s_a:/var/lib/mysql"] }),
-      init: redis("mysqld --initialize-insecure", {
-        image: "mysql",
-        volumes: ["s_a:/var/lib/mysql"],
-        isJob: true,
-      }),
-      chown: redis("chown mysql /var/lib/mysql", {
-        image: "mysql",
-        volumes: ["s_a:/var/lib/mysql"],
-        isJob: true,
-      }),
-    },
-    "",
-  ],
-  [
-    "two kinds of database on one volume",
-    {},
-    { db: redis("", { image: "mongo", volumes: ["s_a:/data/db"] }), queue: redis("") },
-    "",
-  ],
-  ["a stopped copy of a database's service", {}, { db: postgres(), old: postgres({ replicas: 0 }) }, ""],
-  ["replicas of a cache", {}, { db: postgres({ replicas: 2, labels: { volumes: "anywhere" } }) }, ""],
-  ["replicas that share uploads", {}, web({ replicas: 2, volumes: ["s_a:/data"] }), ""],
-
   ["a first deployment with a database's port", {}, { db: { ports: [5432, 80] } }, "open:db:5432"],
   ["a declared port", db(), { db: { declaredPorts: [5432] } }, ""],
   ["an accepted risk", db(), { db: { ports: [5432], labels: { "accept-risks": "public-database" } } }, ""],
   ["a renamed database that was public", { db: { ports: [5432] } }, web({ ports: [5432] }), ""],
 ];
 
-describe("the losses of a change", () => {
-  for (const [title, running, wanted, expected] of CHANGES)
-    it(`${title}: ${expected || "none"}`, () => {
-      const names = (from: Services) => findLosses(stackOf(from), stackOf(wanted)).map(({ name }) => name);
-      assert.equal(names(running).join(), expected);
-      assert.deepEqual(names(wanted), [], "only changes are judged");
-    });
-});
+describeChanges("the losses of a change", CHANGES);
 
 describe("the leader's check for losses", () => {
-  let sim: Cluster;
+  let sim: LossCluster;
   beforeEach(() => {
-    sim = new Cluster();
+    sim = new LossCluster();
   });
-  function start(services: Services, more: Parameters<typeof Deploy.fromPartial>[0] = {}): void {
-    const content = { services: servicesOf(services) };
-    sim.request("deploy", Deploy.fromPartial({ stack: "s", content, probation: 0, ...more }));
-  }
-  function finish(): string {
-    sim.runUntil(() => sim.history.every(hasEnded));
-    return sim.last.error || sim.last.state;
-  }
-  function up(...request: Parameters<typeof start>): string {
-    start(...request);
-    return finish();
-  }
   const volume = () => sim.view.serviceByName("s_db")?.spec.task.container.mounts[0]?.source;
 
   it("refuses a queued deployment if it meets another state at its start", () => {
-    up(db("s_a:/data"));
-    start(db("s_b:/data"), { acceptLosses: ["data:a:b"] });
-    start({ db: { image: "app:2", volumes: ["s_a:/data"] } });
-    assert.match(finish(), /^the stack has changed since .* --accept-loss data:b:a$/ms);
+    sim.deploy(db("s_a:/data"));
+    sim.enqueue(db("s_b:/data"), { acceptLosses: ["data:a:b"] });
+    sim.enqueue({ db: { image: "app:2", volumes: ["s_a:/data"] } });
+    assert.match(sim.finish(), /^the stack has changed since .* --accept-loss data:b:a$/ms);
     assert.deepEqual([volume(), sim.last.startedAt], ["s_b", 0]);
   });
 
   for (const isCancelled of [false, true])
     it(`needs no second acceptance behind a deployment that has one${isCancelled ? ", unless that is cancelled" : ""}`, () => {
-      up(db("s_a:/data"));
-      start(db("s_b:/data"), { acceptLosses: ["data:a:b"] });
-      start({ db: { image: "app:2", volumes: ["s_b:/data"] } });
+      sim.deploy(db("s_a:/data"));
+      sim.enqueue(db("s_b:/data"), { acceptLosses: ["data:a:b"] });
+      sim.enqueue({ db: { image: "app:2", volumes: ["s_b:/data"] } });
       if (isCancelled) sim.request("cancelDeployments", { stack: "s", author: "", number: 2 });
-      assert.match(finish(), isCancelled ? /--accept-loss data:a:b/ : /^completed$/);
+      assert.match(sim.finish(), isCancelled ? /--accept-loss data:a:b/ : /^completed$/);
       assert.equal(volume(), isCancelled ? "s_a" : "s_b");
     });
 
-  it("refuses a second writer of another stack's database, and lets its backup tool through", () => {
-    const other = (keys: Keys) => {
-      const [{ spec }] = servicesOf({ db: keys }) as [StackService];
-      const labels = { "com.docker.stack.namespace": "other" };
-      start({}, { stack: "other", content: { services: [{ spec: { ...spec, name: "other_db", labels } }] } });
-    };
-    up({ db: postgres() });
-    assert.throws(
-      () => other(postgres()),
-      /other_db and s_db would write .* --accept-loss shared:s_a\n.*of other_db:/s,
-    );
-    other(postgres({ args: ["wal-g"] }));
-    assert.equal(up({ db: postgres({ image: "postgres:17.1" }) }), "completed");
-  });
-
-  it("lets a label accept a second writer only in the deployment that adds it", () => {
-    const labels = { "accept-loss": "shared:a" };
-    assert.equal(up({ db: postgres({ labels, order: "start-first" }) }), "completed");
-    assert.throws(() => up({ renamed: postgres() }), /shared:a.* is left over/s);
-  });
-
   it("counts the services that a partial deployment leaves alone", () => {
-    up({ ...db("s_a:/data"), ...web({ volumes: ["s_a:/data"] }) });
-    assert.equal(up(db(), { partial: true }), "completed");
-    assert.throws(() => up(web({}), { partial: true }), /--accept-loss data:a:none/);
+    sim.deploy({ ...db("s_a:/data"), ...web({ volumes: ["s_a:/data"] }) });
+    assert.equal(sim.deploy(db(), { partial: true }), "completed");
+    assert.throws(() => sim.deploy(web({}), { partial: true }), /--accept-loss data:a:none/);
   });
 
   it("refuses a config whose content falls back, but not one whose default is edited", () => {
@@ -511,7 +293,7 @@ describe("the leader's check for losses", () => {
       const configs = [
         { spec: { name: "s_cf", labels: { "com.docker.stack.namespace": "s" } }, value: value.id },
       ];
-      return up({}, { content: { services, configs }, values: [value] });
+      return sim.deploy({}, { content: { services, configs }, values: [value] });
     };
     const unset = { "configs./cf": "CF" };
     assert.deepEqual(
@@ -535,49 +317,49 @@ describe("the leader's check for losses", () => {
     }
     beforeEach(() => {
       nodeHas("s_a");
-      assert.equal(up(db("s_a:/data"), { record: {} }), "completed");
+      assert.equal(sim.deploy(db("s_a:/data"), { record: {} }), "completed");
     });
 
     it("refuses a renamed service beside its orphan, and asks only once", () => {
-      assert.throws(() => up(renamed), refusal);
-      up(renamed, { acceptLosses: ["data:a:b"] });
-      assert.equal(up(renamed, prune), "completed");
-      assert.equal(up({ ...renamed, queue: { volumes: ["s_c:/data"] } }), "completed");
+      assert.throws(() => sim.deploy(renamed), refusal);
+      sim.deploy(renamed, { acceptLosses: ["data:a:b"] });
+      assert.equal(sim.deploy(renamed, prune), "completed");
+      assert.equal(sim.deploy({ ...renamed, queue: { volumes: ["s_c:/data"] } }), "completed");
     });
 
     it("refuses to prune a service after a partial deployment has added its successor", () => {
-      up(renamed, { partial: true });
-      assert.throws(() => up(renamed, prune), refusal);
+      sim.deploy(renamed, { partial: true });
+      assert.throws(() => sim.deploy(renamed, prune), refusal);
     });
 
     it("lets one of two services go that were deployed together", () => {
-      up(renamed, { partial: true });
-      up({ ...db("s_a:/data"), ...renamed, ...web({ image: "x" }) });
-      assert.equal(up(renamed, prune), "completed");
+      sim.deploy(renamed, { partial: true });
+      sim.deploy({ ...db("s_a:/data"), ...renamed, ...web({ image: "x" }) });
+      assert.equal(sim.deploy(renamed, prune), "completed");
     });
 
     for (const [title, remove] of [
-      ["the service", () => up(web({ image: "x" }), prune)],
+      ["the service", () => sim.deploy(web({ image: "x" }), prune)],
       ["the stack", () => down()],
     ] as const)
       it(`refuses another volume after the removal of ${title}, while the data exists`, () => {
         remove();
-        for (const services of [db("s_b:/data"), renamed]) assert.throws(() => up(services), refusal);
-        assert.equal(up(db("s_a:/data"), { record: {} }), "completed");
+        for (const services of [db("s_b:/data"), renamed]) assert.throws(() => sim.deploy(services), refusal);
+        assert.equal(sim.deploy(db("s_a:/data"), { record: {} }), "completed");
         remove();
         nodeHas();
-        assert.equal(up(db("s_b:/data")), "completed");
+        assert.equal(sim.deploy(db("s_b:/data")), "completed");
       });
   });
 
   it("knows a default from the history, and takes a label for a value only once", () => {
     const labels = { "accept-loss": "value:KEY" };
-    up(web({ env: ["KEY=secret"] }));
-    assert.equal(up(web({ env: ["KEY=a"], unset: KEY, labels })), "completed");
-    assert.equal(up(web({ env: ["KEY=b"], unset: KEY, labels })), "completed");
-    up(web({ env: ["KEY=secret"], labels }));
+    sim.deploy(web({ env: ["KEY=secret"] }));
+    assert.equal(sim.deploy(web({ env: ["KEY=a"], unset: KEY, labels })), "completed");
+    assert.equal(sim.deploy(web({ env: ["KEY=b"], unset: KEY, labels })), "completed");
+    sim.deploy(web({ env: ["KEY=secret"], labels }));
     assert.throws(
-      () => up(web({ env: ["KEY=b"], unset: KEY, labels })),
+      () => sim.deploy(web({ env: ["KEY=b"], unset: KEY, labels })),
       /left over from an earlier deployment/,
     );
   });
@@ -586,10 +368,11 @@ describe("the leader's check for losses", () => {
     const from = (repository: string) => ({ record: { source: { repository } } });
     const down = (repository: string) =>
       sim.request("removeStack", RemoveStack.fromPartial({ stack: "s", repository }));
-    for (const repository of ["git/shop", "git/Shop, folder deploy", ""]) up(web({}), from(repository));
-    assert.throws(() => up(web({}), from("git/blog")), /--accept-loss project:git\/blog$/);
+    for (const repository of ["git/shop", "git/Shop, folder deploy", ""])
+      sim.deploy(web({}), from(repository));
+    assert.throws(() => sim.deploy(web({}), from("git/blog")), /--accept-loss project:git\/blog$/);
     assert.throws(() => down("git/blog"), /--accept-loss project:git\/blog$/);
-    up(web({}), { ...from("git/blog"), acceptLosses: ["project:git/blog"] });
+    sim.deploy(web({}), { ...from("git/blog"), acceptLosses: ["project:git/blog"] });
     assert.partialDeepStrictEqual(sim.last.losses, [{ name: "project:git/blog", accepted: true }]);
     down("git/shop");
   });

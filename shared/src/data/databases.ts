@@ -2,9 +2,6 @@
 import { posix } from "node:path";
 import { withoutTag } from "../docker/image-reference.ts";
 
-const IMAGE =
-  /(^|\/)(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|mongo|mongodb|redis|valkey|keydb)(-[\w-]+)?$/;
-
 const DIRECTORY =
   /^\/(var\/lib|bitnami)\/(postgresql|mysql|mariadb|mongodb|redis|clickhouse|cassandra|influxdb2?)(\/|$)/;
 /** Those of Redis and MongoDB. Other programs use these too. */
@@ -23,6 +20,11 @@ const SERVERS: Record<string, { images: string[]; programs: string[] }> = {
     programs: ["redis-server", "valkey-server", "keydb-server"],
   },
 };
+const IMAGE = new RegExp(
+  `(^|/)(${Object.values(SERVERS)
+    .flatMap(({ images }) => images)
+    .join("|")})(-[\\w-]+)?$`,
+);
 /** What a program's name follows in a command line. Elsewhere, `postgres` is a user or a database. */
 const BEFORE_PROGRAM = /[;&|\n]|sh -\w*c |\bexec |entrypoint\.sh /;
 /** If the last command has one of these, its server does one task and exits. */
@@ -39,11 +41,10 @@ interface Program {
   image: string;
   command: string[];
   args: string[];
-  env: string[];
 }
 
 /** Whether the image's own program runs. The entrypoints of database images pass options on to their server. */
-export const runsDefaultProgram = ({ command, args }: Program): boolean =>
+const runsDefaultProgram = ({ command, args }: Program): boolean =>
   command.length === 0 && (args[0]?.startsWith("-") ?? true);
 
 const commandLine = ({ command, args }: Program): string => [...command, ...args].join(" ");
@@ -59,8 +60,14 @@ export function databaseServerOf(program: Program): string | undefined {
   )?.[0];
 }
 
+/** Equal for two containers that run the same kind of database server, or else the same program in any version of one image. */
+export function programKey(program: Program): string {
+  const line = runsDefaultProgram(program) ? [] : [program.command, program.args];
+  return databaseServerOf(program) ?? JSON.stringify([withoutTag(program.image), line]);
+}
+
 /** Guesses whether a container has a database's files in its mount at `target`. */
-export function isDatabaseDirectory(program: Program, target: string): boolean {
+export function isDatabaseDirectory(program: Program & { env: string[] }, target: string): boolean {
   const path = posix.resolve("/", target);
   const isServer = databaseServerOf(program) !== undefined;
   const named = [

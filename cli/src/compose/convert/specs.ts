@@ -66,6 +66,8 @@ export interface StackServiceSpec {
     ContainerSpec: {
       Image: string;
       Labels?: Record<string, string>;
+      Command?: string[];
+      Args?: string[];
       Env?: string[];
       Mounts?: MountSpec[];
       RunOptions?: RunOptions;

@@ -1,8 +1,8 @@
 // Handles deployed services that are no longer in the compose files (orphans), or whose profiles are inactive.
 
 import type { DeployBody } from "@creel/shared/api/stacks";
+import { programKey } from "@creel/shared/databases";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import { withoutTag } from "@creel/shared/image-reference";
 import { sharedData } from "@creel/shared/mount-kinds";
 import { factsIn } from "@creel/shared/service-facts";
 import { clusterName } from "../../../compose/convert/names.ts";
@@ -87,9 +87,6 @@ function writtenBy(spec: StackServiceSpec): Mount[] {
 }
 
 function programOf({ Labels, TaskTemplate: { ContainerSpec } }: StackServiceSpec): string {
-  return JSON.stringify([
-    withoutTag(Labels[IMAGE] ?? ""),
-    ContainerSpec.Command ?? [],
-    ContainerSpec.Args ?? [],
-  ]);
+  const { Command: command = [], Args: args = [] } = ContainerSpec;
+  return programKey({ image: Labels[IMAGE] ?? "", command, args });
 }

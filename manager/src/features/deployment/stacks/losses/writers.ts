@@ -1,9 +1,8 @@
 // The loss `shared`: two database servers would write to the same files.
-import { databaseServerOf, isDatabaseDirectory, runsDefaultProgram } from "@creel/shared/databases";
+import { databaseServerOf, isDatabaseDirectory, programKey } from "@creel/shared/databases";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Loss } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import { withoutTag } from "@creel/shared/image-reference";
 import { newLoss } from "@creel/shared/losses";
 import { classifyMount } from "@creel/shared/mount-kinds";
 import { isTemplate, mountText, policyOf } from "@creel/shared/policy";
@@ -24,7 +23,7 @@ interface Writer {
   origin: "file" | "orphan" | "outside";
 }
 
-/** One way in which two tasks get to write at once. It is new or not by itself: accepting one accepts no other. */
+/** One way in which two tasks get to write at once. One that the running stack already has does not excuse another. */
 interface Overlap {
   id: string;
   writers: [Writer, ...Writer[]];
@@ -50,14 +49,11 @@ function writersOf(spec: ServiceSpec, origin: Writer["origin"]): Writer[] {
   return data.written.map((mount) => ({ spec, mount, origin }));
 }
 
-/** Writers with the same key run the same kind of server, or else the same program, on the same files. */
+/** Writers with the same key run the same program on the same files. */
 function keyOf({ spec: { task }, mount }: Writer): string {
-  const { container } = task;
-  const line = runsDefaultProgram(container) ? [] : [container.command, container.args];
-  const program = databaseServerOf(container) ?? [withoutTag(container.image), line];
   // Each node has its own files at a path, while services that share a volume run on one node.
   const nodes = classifyMount(mount).storage === "path" ? task.placement?.constraints : [];
-  return JSON.stringify([placeOf(mount), nodes ?? [], program]);
+  return JSON.stringify([placeOf(mount), nodes ?? [], programKey(task.container)]);
 }
 
 function overlapOfPair(own: Writer, other: Writer): Overlap {
@@ -105,17 +101,24 @@ function overlapsIn({ services, otherServices = [] }: ComparedStack): Overlap[] 
     );
 }
 
+/** One name accepts all new overlaps on a database's files, so the loss of each describes them all. */
+function lossOf(stack: ComparedStack, { spec, mount }: Writer, added: Overlap[]): Loss {
+  const overlaps = added.filter(({ writers }) => placeOf(writers[0].mount) === placeOf(mount));
+  const [first, ...others] = new Set(overlaps.map(({ tasks }) => tasks));
+  const more = others.map((tasks) => `, and so would ${tasks}`).join("");
+  return newLoss("shared", [shortName(stack, placeOf(mount))], {
+    service: spec.name,
+    text: `${first} would write to ${mountText(mount)} at the same time${more}, which corrupts a database`,
+    advice: [...new Set(overlaps.map(({ advice }) => advice))].join(". "),
+  });
+}
+
 /** The databases that get another writer. */
 export function newlySharedDatabases(running: ComparedStack, wanted: ComparedStack): SharedDatabase[] {
   const known = new Set(overlapsIn(running).map(({ id }) => id));
-  return overlapsIn(wanted)
-    .filter(({ id }) => !known.has(id))
-    .map(({ writers, tasks, advice }) => {
-      const [{ spec, mount }] = writers;
-      const text = `${tasks} would write to ${mountText(mount)} at the same time, which corrupts a database`;
-      return {
-        services: writers.filter(({ origin }) => origin !== "outside").map((each) => each.spec.name),
-        loss: newLoss("shared", [shortName(wanted, placeOf(mount))], { service: spec.name, text, advice }),
-      };
-    });
+  const added = overlapsIn(wanted).filter(({ id }) => !known.has(id));
+  return added.map(({ writers }) => ({
+    services: writers.filter(({ origin }) => origin !== "outside").map(({ spec }) => spec.name),
+    loss: lossOf(wanted, writers[0], added),
+  }));
 }
