@@ -37,16 +37,25 @@ function afterword(command: Command): string {
   return text.slice(command.helpInformation().length).trim();
 }
 
+/** Such as `web` or `shop.example`, but not a replica such as `web.2`. */
+const PLAIN_NAME = "[a-z][\\w-]*(?:\\.[a-z]+)*";
+/** Options that work alike in all commands, with their values. The introduction has an example. */
+const USUAL_OPTIONS = / (--json|(--format|-f) (json|'[^']*')|--filter \S+|-e (production|staging))(?= |$)/g;
+
 /**
- * Whether an example says no more than the command's arguments and options: it has only plain names, and one option without a
- * value. Without an option, only the first counts, since the others show another kind of argument.
+ * Whether an example says no more than the command's arguments and options: besides the usual options, it has only plain names
+ * and one option. Without any option, only the first counts, since the others show another kind of argument.
  */
 function isObvious(command: Command, line: string, isFirst: boolean): boolean {
-  const match = new RegExp(`^ +${fullName(command)}(?: (-[\\w-]+))?( (?!self)[a-z][\\w-]*)*$`).exec(line);
+  const rest = line.replace(USUAL_OPTIONS, "");
+  const pattern = `^ +${fullName(command)}(?: (-[\\w-]+)(?: \\d+[a-z]?)?)?( (?!self)${PLAIN_NAME})*$`;
+  const match = new RegExp(pattern).exec(rest);
   if (!match) return false;
   const [, flag, name] = match;
-  if (!flag) return isFirst || !name;
-  return command.options.some((each) => [each.long, each.short].includes(flag) && !each.required);
+  if (!flag) return isFirst || !name || rest !== line;
+  const option = command.options.find((each) => [each.long, each.short].includes(flag));
+  // top-level commands are the ones in daily use, so they keep their examples of values
+  return option !== undefined && (!option.required || Boolean(command.parent?.parent));
 }
 
 /** Blocks of the help whose lines are indented become code. Obvious examples are left out, and so are those already `seen`. */
@@ -160,23 +169,11 @@ function subcommandBlocks(group: Command, originals: Map<Command, Command>): str
   ];
 }
 
-/** These commands are Docker's, so the index lists them without descriptions. */
-const DOCKER_GROUPS = ["Image commands:", "Single container commands:"];
-
+/** The groups of `creel --help`. Each command's description is in its section. */
 function indexBlocks(program: Command, originals: Map<Command, Command>): string[] {
   const linkTo = (child: Command): string => link(originals.get(child) ?? child, child.name());
-  const children = shown(program);
-  const described = children.filter((child) => !DOCKER_GROUPS.includes(child.helpGroup()));
-  return [
-    table(
-      ["command", "description"],
-      described.map((child) => [linkTo(child), summaryOf(child)]),
-    ),
-    ...DOCKER_GROUPS.map((group) => {
-      const members = children.filter((child) => child.helpGroup() === group);
-      return `${group} ${members.map(linkTo).join(", ")}.`;
-    }),
-  ];
+  const groups = Map.groupBy(shown(program), (child) => child.helpGroup());
+  return [[...groups].map(([title, members]) => `- ${title} ${members.map(linkTo).join(", ")}`).join("\n")];
 }
 
 /** The introduction explains these once. */
@@ -193,9 +190,13 @@ function namesOf(command: Command): string[] {
 const INTRODUCTION = `This page has the help of every command. [The command line](cli.md) explains what all commands share.
 
 Options that a command shares with others follow its table, and link to their explanation. Long lists of options that work as in
-Docker are only named. \`creel COMMAND --help\` explains them all.
+Docker are only named. \`creel COMMAND --help\` explains them all, and has more examples.
 
-In every group except \`compose\` and \`plan\`, you can write \`list\` for \`ls\` and \`remove\` for \`rm\`.`;
+In every group except \`compose\` and \`plan\`, you can write \`list\` for \`ls\` and \`remove\` for \`rm\`. Lists and \`inspect\` take
+[filters and templates](cli.md#output-formats) as in Docker:
+
+    creel node ls --filter role=manager --format '{{.Hostname}} {{.ManagerStatus}}'
+    creel service inspect -f '{{json .Spec.Mode}}' web`;
 
 /** The page of all commands and their options. */
 export async function commandsPage(): Promise<string> {
@@ -211,10 +212,12 @@ export async function commandsPage(): Promise<string> {
   for (const command of all.filter(isOriginal)) {
     const listed = asInDocker(command);
     const others = optionsOf(command).filter(({ name }) => !listed.some((each) => each.name === name));
-    const { own, references } = splitOptions(others, shared, sources);
-    sources.push({ title: fullName(command), options: [...own, ...listed], all: optionsOf(command) });
+    const args = argumentsOf(command);
+    const { own, references } = splitOptions({ args, options: others }, shared, sources);
+    const options = [...own.options, ...listed];
+    sources.push({ title: fullName(command), args, options, all: optionsOf(command) });
     details.set(command, [
-      optionTable([...argumentsOf(command), ...own]),
+      optionTable([...own.args, ...own.options]),
       dockerList(command, listed),
       ...references,
       ...afterwordBlocks(command, examples),

@@ -1,5 +1,6 @@
 // Explains an option once: other commands that take it name it, and link to the explanation.
 
+import { isDeepStrictEqual } from "node:util";
 import { anchorOf } from "../../anchor.mjs";
 import { code } from "./markdown.ts";
 
@@ -39,11 +40,24 @@ export const SHARED_OPTIONS = [
   { title: "Drain options", command: "creel node drain", names: ["--balancer-wait", "--dns-wait"] },
   { title: "Task list options", command: "creel service ps", names: ["--filter", "--no-resolve"] },
   { title: "Operation options", command: "creel backup run", names: ["--detach", "--json"] },
+  { title: "Name list options", command: "creel stack ls", names: ["--quiet"] },
+  { title: "Diagnosis options", command: "creel why node", names: ["--format", "--json"] },
+  { title: "Prune options", command: "creel network prune", names: ["--filter", "--force"] },
+  { title: "Label options", command: "creel node update", names: ["--label-add", "--label-rm"] },
+  { title: "Platform options", command: "creel save", names: ["--platform"] },
+  { title: "Content trust options", command: "creel pull", names: ["--disable-content-trust"] },
 ];
 
 /** An earlier command's section. `options` are those that it explains itself. */
 export interface CommandSource extends OptionSource {
+  args: OptionRow[];
   all: OptionRow[];
+}
+
+/** A command's described arguments, and its options. */
+interface Parameters {
+  args: OptionRow[];
+  options: OptionRow[];
 }
 
 /**
@@ -91,7 +105,7 @@ function baseOf(
   return best && best.saved >= WORTH_A_LINK.options ? best : undefined;
 }
 
-/** A group that the command takes in full is linked by its title, and any other by the names of the options. */
+/** A group of several options that the command takes in full is linked by its title, and any other by the names of the options. */
 function sharedParagraph(groups: OptionSource[], shared: OptionSource[]): string {
   const links = groups.map((group) => {
     const isComplete = shared.some(
@@ -99,19 +113,22 @@ function sharedParagraph(groups: OptionSource[], shared: OptionSource[]): string
     );
     return linkTo(
       group,
-      isComplete ? group.title.replace(" options", "").toLowerCase() : namesOf(group.options),
+      isComplete && group.options.length > 1
+        ? group.title.replace(" options", "").toLowerCase()
+        : namesOf(group.options),
     );
   });
   return links.length === 0 ? "" : `Shared options: ${links.join(", ")}.`;
 }
 
-/** Splits a command's options into those that it explains itself, and paragraphs that link to the others. */
+/** Splits a command's parameters into those that it explains itself, and paragraphs that link to the others. */
 export function splitOptions(
-  options: OptionRow[],
+  { args, options }: Parameters,
   shared: OptionSource[],
   commands: CommandSource[],
-): { own: OptionRow[]; references: string[] } {
+): { own: Parameters; references: string[] } {
   const { base, missing = [] } = baseOf(options, shared, commands) ?? {};
+  const hasSameArgs = args.length > 0 && isDeepStrictEqual(args, base?.args);
   const added = without(options, base?.all ?? []);
   const groups = assign(added, shared, () => true);
   const rest = without(added, optionsIn(groups));
@@ -123,10 +140,11 @@ export function splitOptions(
       explained.some(({ meaning }) => meaning.split(" ").length >= WORTH_A_LINK.words),
   );
   const except = missing.length === 0 ? "" : `, except ${namesOf(missing)}`;
+  const same = hasSameArgs ? " The arguments are the same too." : "";
   return {
-    own: without(rest, optionsIn(others)),
+    own: { args: hasSameArgs ? [] : args, options: without(rest, optionsIn(others)) },
     references: [
-      base ? `Takes the options of ${linkTo(base)}${except}.` : "",
+      base ? `Takes the options of ${linkTo(base)}${except}.${same}` : "",
       ...others.map((other) => `Options as in ${linkTo(other)}: ${namesOf(other.options)}.`),
       sharedParagraph(groups, shared),
     ],
