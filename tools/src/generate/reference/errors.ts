@@ -5,22 +5,17 @@ import { code, page, plain, table } from "./markdown.ts";
 /** The page of all errors. */
 export function errorsPage(): string {
   const errors = Object.entries<ErrorEntry>(ERRORS).sort(([a], [b]) => (a < b ? -1 : 1));
-  const hasFixedText = ([, { text, hint }]: [string, ErrorEntry]): boolean =>
-    Boolean(hint) || !/^\{\w+\}$/.test(text);
+  const hasFixedText = ([, { text }]: [string, ErrorEntry]): boolean => !/^\{\w+\}$/.test(text);
   const rows = errors
     .filter(hasFixedText)
-    .map(([name, { status, text, hint }]) => [
-      code(name),
-      String(status),
-      plain(hint ? `${text} (${hint})` : text),
-    ]);
+    .map(([name, { status, text }]) => [code(name), String(status), plain(text)]);
   const byStatus = Map.groupBy(
     errors.filter((error) => !hasFixedText(error)),
     ([, { status }]) => status,
   );
   return page("Errors", "shared/src/errors/registry.ts and tools/src/generate/reference/causes.ts", [
-    `The REST API responds with the HTTP status and \`{"message": "TEXT (HINT)"}\`. Creel's components exchange the error code, which never
-changes. Words in braces are placeholders.`,
+    `The REST API responds with the HTTP status and \`{"message": "TEXT (HINT)"}\`. This page lists the texts, with placeholders in braces. Many
+errors add a hint that says what to do. Creel's components exchange the error code, which never changes.`,
     table(["code", "status", "message"], rows),
     "## Errors without a fixed text",
     "The message of these errors depends on the case.",
