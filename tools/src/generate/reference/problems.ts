@@ -189,7 +189,8 @@ const RISKS: Record<RiskKind, string> = {
   "unknown-data":
     "data has [lost its mark](../data/snapshots.md#how-creel-notices), so it may be older than its backups, which are all kept",
   "kept-copies": "nodes keep [former copies](../data/kept-copies.md) of data",
-  "near-memory-limit": "a task stays near its [memory limit](../cluster/resources.md#out-of-memory-oom)",
+  "near-memory-limit":
+    "a task has used over 90% of its [memory limit](../cluster/resources.md#out-of-memory-oom) for two minutes, without page cache; until it is below 85%",
   "shared-hostname": "several nodes have the same host name",
   "unfiltered-ipv6":
     "a node restricts a published port in `DOCKER-USER`, but [not on IPv6](../networking/firewall.md#restrict-a-port-on-ipv6)",
@@ -235,7 +236,7 @@ export function problemsPage(): string {
     "## Risks",
     "A risk means that nothing is wrong yet, but a single failure could cause downtime or data loss. Risks do not affect the exit code or trigger alerts.",
     meanings(["kind", "when"], RISKS),
-    "The last four apply only to the stacks of `creel up`. Previews, jobs and stopped services are not checked for the last five.",
+    "Previews, jobs and stopped services are not checked for `public-database` and the risks below it. Of those, only `public-database` and `one-node` apply to services that `creel up` has not deployed.",
     "### Accept a risk",
     "If a risk is deliberate, declare it by its kind, which `creel status` prints in brackets. For one service, set a label:",
     "```yaml\ndeploy:\n  labels:\n    creel.accept-risks: one-replica,no-memory-limit\n```",
