@@ -7,14 +7,14 @@ export type Treatment = "honoured" | "ignored" | "ignored, with a warning" | "re
 export type Note = string | readonly [Treatment, string];
 
 const HOST_ACCESS =
-  "Needs [host access](../deploy/services.md#privileged-containers-and-devices). Until the cluster allows that, it is ignored with a warning, or [refused if it isolates](service-policy.md#settings-without-effect).";
+  "Needs [host access](../deploy/services.md#privileged-containers-and-devices). Without that, it is [ignored or refused](service-policy.md#settings-without-effect).";
 const JOINS =
   "With `service:x`, the task runs on the same node as a task of `x`, shares its namespace, and is replaced with it.";
 const SHARES = `${JOINS} The value \`host\` needs host access.`;
 const FOR_WINDOWS = "Windows only.";
 const LINKS = "DNS aliases that only this service's containers see.";
 const DEVICES = "Reserves [devices](../cluster/gpus.md).";
-const FILE_USE = "Mounted as a file in each container, with its `uid`, `gid` and `mode`.";
+const FILE_USE = "Mounted as a file in each container.";
 const REVISIONS = "When the content changes, `creel up` makes a new [revision](../deploy/secrets.md).";
 const ONLY_DESCRIBES: Note = ["ignored", "It only describes the port."];
 const DEVICE_OPTIONS: Note = ["ignored", "The device's CDI spec defines what it needs."];

@@ -70,8 +70,8 @@ export function composePage(): string {
   if (stray) throw new Error(`compose-notes.ts has a note on ${stray}, which the client does not read`);
   const isServices = ({ name }: ComposeKey): boolean => name === "services";
   return page("Compose keys", "cli/src/compose/read and tools/src/generate/reference/compose-notes.ts", [
-    `This page lists which keys of a [Docker Compose file](../deploy/stacks.md) \`creel up\` supports. A key is *honoured*, and works as it does in
-\`docker compose\`, unless a note says otherwise. Extension keys that begin with \`x-\` are allowed. Any other key is an error.`,
+    `\`creel up\` *honours* each key of a [Docker Compose file](../deploy/stacks.md) as \`docker compose\` does,
+unless a note says otherwise. Extension keys that begin with \`x-\` are allowed. Any other key is an error.`,
     `An invalid value is an error too, except in \`depends_on\`, hooks, links, addresses, modes and some limits. For those, \`creel up\` prints a warning
 with the file and line, and ignores the key. It rejects the file if a running service would lose its startup order, hooks or namespaces as a result.`,
     `\`docker stack deploy\` also works, but reads the file itself and ignores or refuses many keys: among them \`build\`, \`depends_on\`, \`tmpfs\`,

@@ -55,6 +55,18 @@ function appliedBy(key: string, scratch: string): string {
   return changed.some((field) => field in OF_THE_ENGINE) ? "engine" : "restart";
 }
 
+/** Keys with the same values and advice share a row. */
+function rejectedKeyRows(): string[][] {
+  const rows = Object.entries(UNSUPPORTED_DOCKERD_KEYS).map(([key, { fits, instead }]) => ({
+    key: code(key),
+    cells: [fits.map((value) => code(JSON.stringify(value))).join(", "), plain(instead)],
+  }));
+  return [...Map.groupBy(rows, ({ cells }) => cells.join("\n")).values()].map((same) => [
+    same.map(({ key }) => key).join(", "),
+    ...(same[0]?.cells ?? []),
+  ]);
+}
+
 /** The page of creeld's settings, and of environment variables. `scratch`: a folder for temporary files. */
 export function settingsPage(scratch: string): string {
   const parser = command("");
@@ -89,8 +101,7 @@ export function settingsPage(scratch: string): string {
       "## Settings of a node",
       `Set these in \`/etc/creel/daemon.json\`, or pass them to \`creeld\` as flags. A key with a dot is nested in an object:
 \`{"proxies": {"no-proxy": ".corp.example"}}\`. For a list or an object, repeat the flag.`,
-      `The last column says what [applies a change](../cluster/configuration.md): a *reload* of creeld, its *restart*, or a restart of creeld and
-the *engine*. Containers keep running in all three cases. The settings of the whole cluster are options of commands, such as
+      `The last column says what [applies a change](../cluster/configuration.md#apply-a-change). Containers keep running in all cases. The settings of the whole cluster are options of commands, such as
 [\`creel swarm update\`](commands.md#creel-swarm-update).`,
       table(["key and flag", "meaning", "example", "applied by"], settings),
       "These flags have no key:",
@@ -115,14 +126,7 @@ the *engine*. Containers keep running in all three cases. The settings of the wh
         ]),
       ),
       "It rejects these keys unless they have a supported value, because containers would behave differently:",
-      table(
-        ["key", "supported values", "what to do instead"],
-        Object.entries(UNSUPPORTED_DOCKERD_KEYS).map(([key, { fits, instead }]) => [
-          code(key),
-          fits.map((value) => code(JSON.stringify(value))).join(", "),
-          plain(instead),
-        ]),
-      ),
+      table(["key", "supported values", "what to do instead"], rejectedKeyRows()),
     ],
   );
 }
