@@ -27,8 +27,8 @@ export const IGNORED_DOCKERD_KEYS: Record<string, string> = {
   "shutdown-timeout": "each container has its own grace period (creel run --stop-timeout)",
   "swarm-raft-election-tick": "the managers choose it",
   "swarm-raft-heartbeat-tick": "the managers choose it",
-  "userland-proxy": "published ports need no proxy",
-  "userland-proxy-path": "published ports need no proxy",
+  "userland-proxy": "Creel forwards published ports itself",
+  "userland-proxy-path": "Creel forwards published ports itself",
 };
 
 /** Keys that affect container privileges or networking. Only the values in `fits` are accepted; `instead` is the advice. */

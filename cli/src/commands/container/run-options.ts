@@ -129,7 +129,7 @@ function addEnvironmentAndStorageOptions(command: Command): void {
     .option("--volume-driver <driver>", "driver for new volumes")
     .option("--mount <mount>", "type=bind|volume|tmpfs|image,source=…,target=…[,readonly]", collect)
     .option("--tmpfs <path[:options]>", "mount a tmpfs", collect)
-    .option("--storage-opt <name=value>", "storage driver option", collect)
+    .option("--storage-opt <name=value>", "not supported", collect)
     .option("--read-only", "mount the root file system read-only")
     .option("--entrypoint <command>", "override the image's default")
     .option("-w, --workdir <dir>", "working directory");

@@ -42,7 +42,7 @@ function deployOptions(command: Command): Command {
     )
     .option(
       "--now",
-      "emergency deployment: cancel earlier deployments, skip the probation and never roll back",
+      "emergency deployment: cancel earlier deployments, and skip the probation and the default rollback",
     )
     .option("--strict", "fail without deploying if a setting cannot take effect")
     .option("--build", "also build services that have both build and image")
