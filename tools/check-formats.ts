@@ -11,7 +11,7 @@ import { root } from "./src/root.ts";
 /** The compiled .proto files of the last release. It is checked in, because shallow clones and archives have no history. */
 const BASELINE = "released.binpb";
 /** Types and enum values of creel.cluster that were renamed since then. Their names are neither sent nor stored. */
-const RENAMED = new Map<string, string>([]);
+const RENAMED = new Map<string, string>([["Probation", "Rollout"]]);
 /** Methods that the last release never calls, and types that only they or reserved fields used. They may be deleted. */
 const UNUSED = new Set<string>([
   "NodeChecks.Reach",

@@ -6,7 +6,7 @@ import {
   UpdateConfig,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Probation, type UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { Rollout, type UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { Sleep } from "@creel/shared/gen/cluster/v1/sleep.ts";
 import { write } from "@creel/shared/kind";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
@@ -41,7 +41,7 @@ class Web extends Sim {
   }
 
   plan(plan: Partial<UpdatePlan>, ms = 0): void {
-    const rollout = Probation.fromPartial({
+    const rollout = Rollout.fromPartial({
       id: "web",
       phase: "starting",
       plan: { traffic: "both", ...plan },

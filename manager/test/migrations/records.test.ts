@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Snapshot } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskError, TaskState, TaskStatus, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { Overlap, Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { RAFT_MIGRATIONS } from "@creel/shared/migrations/raft";
 import type { TaskErrorCode } from "@creel/shared/verdict";
@@ -81,8 +81,8 @@ const TESTS: Record<string, () => void> = {
   },
 
   "phases of rollouts"() {
-    const decoded = (fields: Partial<Probation>) =>
-      ROLLOUTS.decode(Probation.encode(Probation.fromPartial(fields)).finish());
+    const decoded = (fields: Partial<Rollout>) =>
+      ROLLOUTS.decode(Rollout.encode(Rollout.fromPartial(fields)).finish());
     const { phase, plan } = decoded({ hasChecks: true, admitted: ["t1"], overlap: Overlap.OVERLAP_ALWAYS });
     assert.deepEqual(
       [phase, plan.startFirst, plan.needsClearance, plan.cleared],

@@ -1,17 +1,11 @@
-import { Overlap, Probation, SiteWatch } from "../gen/creel/cluster/v1/probation.ts";
+import { Overlap, Rollout, SiteWatch } from "../gen/creel/cluster/v1/probation.ts";
 import { migrateRecord } from "../migrations/raft.ts";
 import { defineKind, type Kind, type Objects } from "./kind.ts";
 
-/**
- * One service's progress in a deployment, through all phases. The probation is one of them, and is shared by the deployment's
- * services. Only the protobuf message and the stored kind call the whole record a probation, because released names cannot change.
- */
-export type Rollout = Probation;
-
-/** The rollouts by the ids of their services. */
+/** The rollouts by the ids of their services. The stored kind is named after one of their phases. */
 export const ROLLOUTS: Kind<Rollout> = defineKind("probation", {
-  encode: (rollout) => Probation.encode(rollout),
-  decode: (bytes) => migrateRecord("probation", Probation.decode(bytes)),
+  encode: (rollout) => Rollout.encode(rollout),
+  decode: (bytes) => migrateRecord("probation", Rollout.decode(bytes)),
 });
 
 /** The sites that deployments watch, by stack. */

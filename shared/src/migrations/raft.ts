@@ -2,14 +2,14 @@
 // the same log, so a migration must not change a field by which the store accepts an action or counts it as a change.
 
 import { TaskError, TaskState, type TaskStatus, type UpdateStatus } from "../gen/creel/cluster/v1/objects.ts";
-import { Overlap, type Probation, UpdatePlan } from "../gen/creel/cluster/v1/probation.ts";
+import { Overlap, type Rollout, UpdatePlan } from "../gen/creel/cluster/v1/probation.ts";
 import { type Migrate, type Migration, migrateBy } from "./migration.ts";
 
 /** The records that have migrations. That of a stored kind has the kind's name. */
 export interface RaftRecords {
   "task-status": TaskStatus;
   "update-status": UpdateStatus | undefined;
-  probation: Probation;
+  probation: Rollout;
 }
 
 /** Oldest first. */
@@ -58,7 +58,7 @@ function withTaskId(status: UpdateStatus | undefined): UpdateStatus | undefined 
 }
 
 /** A rollout had no phase and no plan. These values change nothing until its next transition. */
-function withPhase(rollout: Probation): Probation {
+function withPhase(rollout: Rollout): Rollout {
   if (rollout.phase !== "") return rollout;
   const { passed, hasChecks, earlier, admitted, overlap, baseline } = rollout;
   const speaksHttp = Object.values(baseline?.answers ?? {}).some(({ answers }) =>

@@ -27,7 +27,7 @@ export const REQUIRED: string[] = [
   "creel.cluster.v1.Node.spec",
   "creel.cluster.v1.NodeDrain.request",
   "creel.cluster.v1.OfferLog.of",
-  "creel.cluster.v1.Probation.plan",
+  "creel.cluster.v1.Rollout.plan",
   "creel.cluster.v1.PutConfig.config",
   "creel.cluster.v1.PutNetwork.network",
   "creel.cluster.v1.PutNode.node",

@@ -1,9 +1,10 @@
 // The only channel by which features control a service's update: the plan says which tasks run, and which get traffic.
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { HEALTH_RECORDS } from "@creel/shared/kinds/health";
-import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { hasMemberCheck, passingMembers } from "../serving/members.ts";
 import {
   acceptsTraffic,

@@ -1,9 +1,9 @@
 // Failures that are not the release's fault: those that predate it, and those that follow a node's reboot or loss.
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Crash, Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf } from "@creel/shared/kinds/deployment";
-import type { Rollout } from "@creel/shared/kinds/rollout";
 import type { VerdictCause } from "../../../diagnostics/causes/cause.ts";
 import { currentTasks } from "../../../diagnostics/causes/progress.ts";
 import { byAge } from "../../../orchestration/loops/slots.ts";

@@ -1,8 +1,8 @@
 // Records how the old version responds, before any of its tasks is stopped.
 
 import { sleep } from "@creel/shared";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { type Baseline, type Check, Outcome, Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { mayServePort } from "../../../../state/serving/ports.ts";
 import {

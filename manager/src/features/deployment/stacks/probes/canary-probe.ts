@@ -1,7 +1,6 @@
 import type { Millis } from "@creel/shared";
 import { LATENCY_BOUNDS } from "@creel/shared/api/http-routes";
-import type { VersionCounts, VersionFigures } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { Rollout } from "@creel/shared/kinds/rollout";
+import type { Rollout, VersionCounts, VersionFigures } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { isDown } from "../../../../state/store/mod.ts";
 import { judgeCanary } from "./canary-judge.ts";
 import type { ProbeContext } from "./probe.ts";

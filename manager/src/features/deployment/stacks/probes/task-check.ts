@@ -1,9 +1,9 @@
 // Checks one page of one new task.
 import type { Millis } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { type Check, Page } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import type { ReadyTasks } from "../../../../state/feature-state/mod.ts";
 import type { StoreView, TaskRecord } from "../../../../state/store/mod.ts";

@@ -1,7 +1,8 @@
 import { append, type Millis } from "@creel/shared";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { type CheckFailure, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
-import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { readyTasks, rolloutOf } from "../../../../state/feature-state/mod.ts";
 import { acceptsTraffic, type StoreView, type TaskRecord } from "../../../../state/store/mod.ts";

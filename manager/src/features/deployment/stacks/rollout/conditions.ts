@@ -1,7 +1,8 @@
 // Derives the state machine's input conditions from an observation of a service.
 
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Rollout, startsBeside } from "@creel/shared/kinds/rollout";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { startsBeside } from "@creel/shared/kinds/rollout";
 import { contextIn, ONE_OFF_MS, policyOf } from "@creel/shared/policy";
 import { hasSchedule } from "@creel/shared/schedule";
 import { isRecycled } from "../../../../orchestration/loops/restart-policy.ts";

@@ -1,8 +1,7 @@
 // Detects the failures of a service that is being deployed. The state machine decides which of them count.
 
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { CheckFailure } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { Rollout } from "@creel/shared/kinds/rollout";
+import type { CheckFailure, Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { policyOf } from "@creel/shared/policy";
 import { restartConditionOf } from "@creel/shared/stack";
 import { terminationCause, type VerdictCause } from "../../../../diagnostics/causes/cause.ts";

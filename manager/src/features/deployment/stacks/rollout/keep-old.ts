@@ -3,8 +3,8 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
-import type { Rollout } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { newCause, setDesiredState } from "../../../../orchestration/loops/actions.ts";
 import { tasksInSlot } from "../../../../orchestration/loops/slots.ts";

@@ -3,7 +3,7 @@
 import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Rollout } from "@creel/shared/kinds/rollout";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { policyOf } from "@creel/shared/policy";
 import { portWarning } from "../../../../diagnostics/causes/ports.ts";

@@ -1,7 +1,7 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { takesShare } from "@creel/shared/kinds/canary";
-import type { Rollout } from "@creel/shared/kinds/rollout";
 import { type Verdict, verdictOf } from "../../../../diagnostics/causes/verdict.ts";
 import { type ReadyTasks, readyTasks } from "../../../../state/feature-state/mod.ts";
 import { acceptsTraffic, canProbeTasks, type TaskRecord } from "../../../../state/store/mod.ts";

@@ -1,11 +1,12 @@
 // A release can break a site whose own service does not change, as php-fpm does behind nginx. So a deployment watches all sites of its
 // stack. probes/site-probe.ts sends the requests.
 
+import type { Rollout } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { type Check, type SiteError, SiteWatch } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { isStepOver } from "@creel/shared/kinds/deployment";
-import { type Rollout, SITE_WATCHES } from "@creel/shared/kinds/rollout";
+import { SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { policyOf } from "@creel/shared/policy";
 import { servingTasks } from "../../../../state/feature-state/mod.ts";
 import { canProbeTasks, isJob } from "../../../../state/store/mod.ts";

@@ -3,9 +3,9 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { Rollout, UpdatePlan } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { ROLLOUTS, type Rollout } from "@creel/shared/kinds/rollout";
+import { ROLLOUTS } from "@creel/shared/kinds/rollout";
 import { canaryPlan } from "./canary.ts";
 import { capacityOf, hasAllSlots } from "./conditions.ts";
 import { regressionOf } from "./failures.ts";
