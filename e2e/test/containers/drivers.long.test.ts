@@ -7,9 +7,9 @@ import { loadTestImages } from "../../src/images/images.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { until } from "../../src/wait.ts";
 import { bombCases } from "./drivers/bombs.ts";
+import { DriverNode } from "./drivers/driver-node.ts";
 import { filesCases } from "./drivers/files.ts";
 import { fullCases } from "./drivers/full.ts";
-import { Own } from "./drivers/own.ts";
 
 const FIRST = 100_000;
 const DRIVERS: [driver: string, kind: Disk["kind"], megabytes: number][] = [
@@ -24,49 +24,49 @@ for (const [driver, kind, megabytes] of DRIVERS) {
     writeFileSync(configFile, JSON.stringify({ "storage-driver": driver }));
     const flags = ["--config-file", configFile];
     const fixture = useLab({ nodes: 1, join: false, disk: { kind, megabytes }, flags });
-    const own = new Own(driver, fixture);
+    const node = new DriverNode(driver, fixture);
     after(() => rmSync(configFile, { force: true }));
     before(() => {
-      const ids = join(own.lab.dir, "ids");
+      const ids = join(node.lab.dir, "ids");
       writeFileSync(ids, `tester:${FIRST}:65536\n`);
       for (const file of ["/etc/subuid", "/etc/subgid"])
-        own.lab.exec("node1", ["mount", "--bind", ids, file]);
+        node.lab.exec("node1", ["mount", "--bind", ids, file]);
     });
 
     const isRemapped = async () =>
-      (await own.cli.ok("info", "-f", "{{.SecurityOptions}}")).includes("name=userns");
+      (await node.cli.ok("info", "-f", "{{.SecurityOptions}}")).includes("name=userns");
 
     /** Turns userns-remap on or off if necessary, and loads the images. */
     async function prepare({ remap }: { remap: boolean }): Promise<void> {
       if ((await isRemapped()) !== remap) {
         const config = { "storage-driver": driver, "userns-remap": remap ? "tester" : undefined };
         writeFileSync(configFile, JSON.stringify(config));
-        await killProgram(own.lab, "node1", "creeld");
-        await killProgram(own.lab, "node1", "engine");
+        await killProgram(node.lab, "node1", "creeld");
+        await killProgram(node.lab, "node1", "engine");
         await until("userns-remap has changed", async () => (await isRemapped()) === remap);
-        await own.cli.ok("image", "prune", "-a", "-f");
+        await node.cli.ok("image", "prune", "-a", "-f");
       }
-      await loadTestImages(own.lab);
+      await loadTestImages(node.lab);
     }
 
     describe("files of containers", () => {
       before(() => prepare({ remap: false }));
-      filesCases(own);
+      filesCases(node);
     });
 
     describe("archive bombs", () => {
       before(() => prepare({ remap: false }));
-      bombCases(own);
+      bombCases(node);
     });
 
     describe("a full disk", () => {
       before(() => prepare({ remap: false }));
-      fullCases(own);
+      fullCases(node);
     });
 
     describe("files of containers with user namespaces", () => {
       before(() => prepare({ remap: true }));
-      filesCases(own, FIRST);
+      filesCases(node, FIRST);
     });
   });
 }

@@ -7,7 +7,7 @@ import { tar } from "../../../../tools/src/image.ts";
 import { pidOf } from "../../../src/faults/faults.ts";
 import { busyboxImage } from "../../../src/images/images.ts";
 import { until } from "../../../src/wait.ts";
-import type { Own } from "./own.ts";
+import type { DriverNode } from "./driver-node.ts";
 
 type Compress = (data: Uint8Array) => Buffer;
 
@@ -62,14 +62,14 @@ async function image(layer: Buffer): Promise<Buffer> {
 }
 
 /** Decompression bombs: they must be rejected before the disk is full, and use little memory. */
-export function bombCases(own: Own): void {
+export function bombCases(node: DriverNode): void {
   const left = () => {
-    const { bavail, bsize } = statfsSync(own.lab.dir);
+    const { bavail, bsize } = statfsSync(node.lab.dir);
     return bavail * bsize;
   };
   const peak = () => {
-    const pid = pidOf(own.lab, "node1", "engine");
-    const { stdout } = own.lab.exec("node1", ["grep", "VmHWM", `/proc/${pid}/status`]);
+    const pid = pidOf(node.lab, "node1", "engine");
+    const { stdout } = node.lab.exec("node1", ["grep", "VmHWM", `/proc/${pid}/status`]);
     return Number(/\d+/.exec(stdout)![0]) << 10;
   };
   const kinds: [string, Compress][] = [
@@ -77,20 +77,20 @@ export function bombCases(own: Own): void {
     ["zstd", (data) => zstdCompressSync(data)],
   ];
 
-  before(() => own.cli.ok("run", "-d", "--name", "target", "busybox", "sleep", "1000"));
+  before(() => node.cli.ok("run", "-d", "--name", "target", "busybox", "sleep", "1000"));
   after(async () => {
-    await own.cli.ok("rm", "-f", "target");
+    await node.cli.ok("rm", "-f", "target");
     assert.ok(peak() < MEMORY, `the engine has had ${peak() >> 20} MiB`);
   });
 
   for (const [kind, compress] of kinds) {
     it(`of ${kind} are refused by load, import and cp before the disk is full`, async () => {
       const layer = await bomb(compress);
-      const [before, room] = [await own.inventory(), left()];
+      const [before, room] = [await node.inventory(), left()];
       const backAgain = () =>
         until("the room is back", async () => {
           // btrfs frees the space at its next commit
-          execFileSync("sync", ["-f", own.lab.dir]);
+          execFileSync("sync", ["-f", node.lab.dir]);
           return room - left() < 128 << 20;
         });
       let least = room;
@@ -104,17 +104,17 @@ export function bombCases(own: Own): void {
       try {
         for (const [args, input] of work) {
           await backAgain();
-          const { code, stderr } = await own.cli.run(args, { input });
+          const { code, stderr } = await node.cli.run(args, { input });
           assert.notEqual(code, 0, args.join(" "));
           assert.match(stderr, /no space left on device: .*reserved for Creel and other programs/);
-          assert.deepEqual(await own.inventory(), before, args.join(" "));
+          assert.deepEqual(await node.inventory(), before, args.join(" "));
         }
       } finally {
         clearInterval(watch);
       }
       assert.ok(least > 0, "something was left all the time");
       // as with dockerd, the files extracted so far stay, and are complete
-      const sizes = await own.cli.ok(
+      const sizes = await node.cli.ok(
         "exec",
         "target",
         "sh",
@@ -127,7 +127,7 @@ export function bombCases(own: Own): void {
   }
 
   it("of metadata are refused", async () => {
-    const before = await own.inventory();
+    const before = await node.inventory();
     const large = Buffer.alloc(64 << 20, " ");
     const config = Buffer.from("{}");
     const manifest = Buffer.from(JSON.stringify([{ Config: "large", RepoTags: ["bomb:1"], Layers: [] }]));
@@ -140,22 +140,22 @@ export function bombCases(own: Own): void {
       ],
       [{ path: "oci-layout", content: config }],
     ]) {
-      const { code, stderr } = await own.cli.run(["load"], { input: gzipSync(await tar(files)) });
+      const { code, stderr } = await node.cli.run(["load"], { input: gzipSync(await tar(files)) });
       assert.notEqual(code, 0);
       assert.match(stderr, /larger than \d+ bytes|neither manifest\.json nor index\.json/);
-      assert.deepEqual(await own.inventory(), before);
+      assert.deepEqual(await node.inventory(), before);
     }
   });
 
   it("that declare a size larger than the disk are refused at once", async () => {
-    const before = await own.inventory();
+    const before = await node.inventory();
     const whole = await busyboxImage("huge:1");
     const header = await headerOf("huge", 2 ** 63 - 1024);
     for (const args of [["load"], ["import", "-", "huge:2"], ["cp", "-", "target:/tmp"]]) {
-      const { code, stderr } = await own.cli.run(args, { input: Buffer.concat([header, whole]) });
+      const { code, stderr } = await node.cli.run(args, { input: Buffer.concat([header, whole]) });
       assert.notEqual(code, 0, args.join(" "));
       assert.match(stderr, /larger than the file system|ends in the middle/, args.join(" "));
-      assert.deepEqual(await own.inventory(), before);
+      assert.deepEqual(await node.inventory(), before);
     }
   });
 }

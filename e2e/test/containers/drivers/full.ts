@@ -6,15 +6,15 @@ import type { RestError } from "../../../../tools/src/rest.ts";
 import { busyboxImage } from "../../../src/images/images.ts";
 import { findLeaks } from "../../../src/inspect/host-leaks.ts";
 import { until } from "../../../src/wait.ts";
-import type { Own } from "./own.ts";
+import type { DriverNode } from "./driver-node.ts";
 
 const FULL = /no space left on device/i;
 const BIG = 3 << 20;
 
 /** Operations that need disk space, on a full disk. */
-export function fullCases(own: Own): void {
+export function fullCases(node: DriverNode): void {
   let work: Record<string, string[]>;
-  const filler = () => join(own.lab.dir, "filler");
+  const filler = () => join(node.lab.dir, "filler");
   const fill = () => {
     for (const size of [1 << 20, 4096]) {
       try {
@@ -26,7 +26,7 @@ export function fullCases(own: Own): void {
   };
 
   before(async () => {
-    const { cli, lab } = own;
+    const { cli, lab } = node;
     const [big, image, context] = ["big", "image.tar", "context"].map((name) => join(lab.dir, name)) as [
       string,
       string,
@@ -56,41 +56,41 @@ export function fullCases(own: Own): void {
       build: ["build", "-t", "built", context],
     };
     // a btrfs snapshot needs hardly any space, and has its own
-    if (own.driver !== "btrfs") work.create = ["create", "--name", "plain", "seed"];
+    if (node.driver !== "btrfs") work.create = ["create", "--name", "plain", "seed"];
   });
   after(async () => {
     rmSync(filler(), { force: true });
-    await own.cli.ok("rm", "-f", "-v", "holder");
-    await own.cli.ok("builder", "prune", "-a", "-f");
+    await node.cli.ok("rm", "-f", "-v", "holder");
+    await node.cli.ok("builder", "prune", "-a", "-f");
   });
 
   async function failOnFullDisk(): Promise<void> {
-    const before = await own.inventory();
+    const before = await node.inventory();
     fill();
     for (const [what, args] of Object.entries(work)) {
-      const { code, stderr } = await own.cli.run(args);
+      const { code, stderr } = await node.cli.run(args);
       assert.notEqual(code, 0, what);
       assert.match(stderr, FULL, what);
-      assert.deepEqual(await own.inventory(), before, what);
+      assert.deepEqual(await node.inventory(), before, what);
     }
     await assert.rejects(
-      own.lab.rest("node1").post("/commit?container=holder&repo=half"),
+      node.lab.rest("node1").post("/commit?container=holder&repo=half"),
       (error: RestError) => error.status === 500 && FULL.test(error.message),
     );
-    assert.equal(await own.cli.ok("exec", "holder", "cat", "/here"), "before");
-    await until("nothing is left", async () => (await findLeaks(own.lab, "node1")).length === 0);
+    assert.equal(await node.cli.ok("exec", "holder", "cat", "/here"), "before");
+    await until("nothing is left", async () => (await findLeaks(node.lab, "node1")).length === 0);
   }
 
   async function succeedWithSpace(): Promise<void> {
     rmSync(filler());
-    for (const [what, args] of Object.entries(work)) assert.equal((await own.cli.run(args)).code, 0, what);
+    for (const [what, args] of Object.entries(work)) assert.equal((await node.cli.run(args)).code, 0, what);
     const size = async (...args: string[]) =>
-      own.cli.ok("run", "--rm", ...args, "seed", "stat", "-c", "%s", "/seed/big");
+      node.cli.ok("run", "--rm", ...args, "seed", "stat", "-c", "%s", "/seed/big");
     for (const volume of ["fresh", "empty"]) assert.equal(await size("-v", `${volume}:/seed`), String(BIG));
-    assert.equal(await own.cli.ok("run", "--rm", "half", "stat", "-c", "%s", "/more"), String(BIG));
-    await own.cli.ok("rm", "-v", "new", "old", "unnamed", ...(own.driver === "btrfs" ? [] : ["plain"]));
-    await own.cli.ok("volume", "rm", "fresh", "empty");
-    await own.cli.ok("rmi", "half", "other", "imported", "built");
+    assert.equal(await node.cli.ok("run", "--rm", "half", "stat", "-c", "%s", "/more"), String(BIG));
+    await node.cli.ok("rm", "-v", "new", "old", "unnamed", ...(node.driver === "btrfs" ? [] : ["plain"]));
+    await node.cli.ok("volume", "rm", "fresh", "empty");
+    await node.cli.ok("rmi", "half", "other", "imported", "built");
   }
 
   it("makes operations fail with an error and leave nothing incomplete, until there is space again", async () => {

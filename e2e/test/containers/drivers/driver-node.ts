@@ -4,8 +4,8 @@ import { join } from "node:path";
 import type { Lab } from "../../../../tools/src/lab/lab.ts";
 import { type Cli, docker } from "../../../src/clients/cli.ts";
 
-/** A node with one storage driver on a file system of its own. */
-export class Own {
+/** A node with one storage driver on a file system of its node. */
+export class DriverNode {
   readonly driver: string;
   readonly #fixture: { lab: Lab };
 
