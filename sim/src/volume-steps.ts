@@ -113,10 +113,10 @@ export class VolumeSteps {
         contents.set(scratch(kind.value.volume), kind.value.offered?.bytes ?? -1);
         return {};
       case "install": {
-        const { volumes } = kind.value;
+        const { volumes, labels } = kind.value;
         for (const volume of volumes.filter((each) => !this.#installed.has(scratch(each)))) {
           this.#installed.add(scratch(volume));
-          engine.createVolume(volume);
+          engine.createVolume(volume, labels);
           contents.set(`${name}/${volume}`, contents.get(scratch(volume)) ?? -1);
         }
         return { numbers: Object.fromEntries(volumes.map((each) => [each, engine.volumes.get(each) ?? 0])) };

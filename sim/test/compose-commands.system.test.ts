@@ -129,6 +129,21 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
       assert.deepEqual(volumes(), ["shop_pg15.standby-abc", "shop_wal15"]);
     });
 
+    for (const option of ["-v", "--all-volumes"])
+      it(`${option === "-v" ? "renames" : "deletes"} a kept copy that the file declares: ${option}`, async () => {
+        await upgrade();
+        write("compose.yaml", "services: {db: {image: db}}\nvolumes: {pg15: {}}");
+        const isKept = option === "-v";
+        const plan = await creel(down, option, "--dry-run");
+        assert.equal(/Would remove volume shop_pg15/.test(plan), !isKept);
+        const output = await creel(down, option, "--yes");
+        assert.equal(/volume shop_pg15 on m1 stays as shop_pg15\.replaced-/.test(output), isKept);
+        assert.deepEqual(
+          volumes().flatMap((name) => /^shop_pg15(\.replaced)?/.exec(name)?.[0] ?? []),
+          isKept ? ["shop_pg15.replaced"] : [],
+        );
+      });
+
     it("keeps a volume that has left the file since the stack went down", async () => {
       await creel(down);
       useVersion(17);

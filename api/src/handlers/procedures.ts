@@ -6,15 +6,17 @@ import {
   type RemoveStackBody,
   RemoveStackSchema,
 } from "@creel/shared/api/procedures";
+import { COPIES_OUTLAST_STACKS, isEnabled } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RemoveStack, Procedure as StoredProcedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import type { WithMeta } from "@creel/shared/kind";
 import { PROCEDURES, procedureNumber } from "@creel/shared/kinds/procedures";
 import { recordOf } from "@creel/shared/kinds/stack-record";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { removalLosses } from "@creel/shared/losses";
 import { hostnameOf } from "@creel/shared/node-name";
-import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
+import { removableVolumes, staysAsKeptCopy, withStoredDeclarations } from "@creel/shared/owners";
 import { orphanWarning, validStackName } from "@creel/shared/stack";
 import { callerOf } from "../access/access.ts";
 import type { ClusterView } from "../backend/backend.ts";
@@ -75,12 +77,19 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
       const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
       const { volumes, warnings } = removableVolumes(view, removal.stack, selection);
       const spared = sparedVolumes(view, removal, body);
+      const copies = isEnabled(COPIES_OUTLAST_STACKS, view) ? view.of(KEPT_COPIES).list() : [];
+      const selected = volumes
+        .filter(({ name }) => !spared.has(name))
+        .map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) }));
+      const kept = selected.filter(({ Name, NodeID }) => staysAsKeptCopy(selection, copies, Name, NodeID));
       return {
-        Volumes: volumes
-          .filter(({ name }) => !spared.has(name))
-          .map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) })),
+        Volumes: selected.filter((each) => !kept.includes(each)),
         Orphans: [...spared.keys()],
-        Warnings: [...warnings, ...spared.values()],
+        Warnings: [
+          ...warnings,
+          ...spared.values(),
+          ...kept.map(({ Name, Node }) => orphanWarning(`${Name} on ${Node}`, "it is a kept copy")),
+        ],
         ...losses,
       };
     },
@@ -130,12 +139,12 @@ function millis(nanos: number | null | undefined, fallback: number): number {
 
 function fromRemoval(
   stack: string,
-  { Volumes, DeclaredVolumes, KeptVolumes, Target, Repository, AcceptLosses }: RemoveStackBody,
+  { Volumes, AllVolumes, DeclaredVolumes, KeptVolumes, Target, Repository, AcceptLosses }: RemoveStackBody,
 ): RemoveStack {
   const volumes = { declared: DeclaredVolumes ?? [], kept: KeptVolumes ?? [], limited: false, allowed: [] };
   return {
     stack: validStackName(stack),
-    volumes: Volumes ? volumes : undefined,
+    volumes: Volumes ? { ...volumes, withKeptCopies: AllVolumes || undefined } : undefined,
     target: fromTarget(Target),
     repository: Repository ?? undefined,
     acceptLosses: AcceptLosses ?? [],

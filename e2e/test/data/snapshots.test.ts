@@ -57,7 +57,7 @@ describe("data and its copies", function () {
   }
 
   afterEach(async () => {
-    await project.ok("down", "-v", "--force");
+    await project.ok("down", "--all-volumes", "--force");
     const ids = (await keptCopies(fixture.lab)).map(({ ID }) => ID);
     if (ids.length > 0) await cli("volume", "kept", "--force", "--remove", ...ids);
   });
@@ -214,5 +214,16 @@ describe("data and its copies", function () {
     await cli("volume", "kept", "--remove", all[0]!.ID, all[1]!.ID);
     await kept(0);
     assert.deepEqual([await reported(lab, "kept-copies"), await rows()], [[], "1"]);
+
+    await refreshed();
+    await cli("failover", "promote", "promoted_db");
+    await kept(1);
+    const output = await project.ok("down", "-v", "--force");
+    const name = /promoted_data on node1 stays as (\S+):/.exec(output)?.[1] ?? assert.fail(output);
+    await until("the renamed copy", async () => (await kept(1))[0]?.Name === name, WAIT_MS);
+    const cat = ["run", "--rm", "--network=none", "-v", `${name}:/data`, "busybox", "cat", "/data/table"];
+    assert.equal(await creel(lab, "node1").ok(...cat), "1");
+    await project.ok("up", "--now");
+    assert.equal(await sh("ls /data"), ".");
   });
 });

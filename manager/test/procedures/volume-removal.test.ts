@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { NodeDescription, NodeState, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Procedure, StackRemoval, VolumeSelection } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
-import { Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Operation, Phase, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
@@ -16,7 +17,7 @@ import {
   listVolumes,
   removeVolumes,
 } from "../../src/features/deployment/removals/volumes.ts";
-import { putVolume } from "../../src/state/locations/mod.ts";
+import { keptPlace, putVolume } from "../../src/state/locations/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
@@ -25,6 +26,8 @@ class Removal extends Sim {
   data = StackRemoval.fromPartial({ selection: {} });
   /** What the nodes were told to delete, as `VOLUME@NODE`. */
   readonly deleted: string[] = [];
+  /** What they were told to rename, in the same form. */
+  readonly renamed: string[] = [];
   /** The volumes that the nodes refuse to delete. */
   readonly inUse = new Set<string>();
   readonly #startedAt = this.now;
@@ -70,13 +73,15 @@ class Removal extends Sim {
   }
 
   async remove(): Promise<Progress<StackRemoval>> {
-    const { deleted, inUse } = this;
+    const { deleted, renamed, inUse } = this;
     const open = (_service: unknown, _addr: string, { nodeId }: { nodeId: string }) => ({
       [Symbol.dispose]() {},
       calls: {
-        async *do({ kind }: { kind: { value: string } }) {
-          if (inUse.has(kind.value)) throw new Error("it is in use");
-          deleted.push(`${kind.value}@${nodeId}`);
+        async *do({ kind }: Step) {
+          const isRename = kind?.$case === "install";
+          const name = String(isRename ? Object.values(kind.value.take) : kind?.value);
+          if (inUse.has(name)) throw new Error("it is in use");
+          (isRename ? renamed : deleted).push(`${name}@${nodeId}`);
           yield { result: {} };
         },
       },
@@ -174,6 +179,51 @@ describe("down -v", () => {
     removal.mount("t", { external: ["data"] });
     const { warnings } = await removal.remove();
     assert.deepEqual([removal.deleted, warnings?.[0]], [[], "volume data stays: service t_app uses it"]);
+  });
+
+  describe("with a kept copy of the same name", () => {
+    function keep(isObsolete = false): void {
+      const copy = keptPlace("b", "data", { reason: "left", time: 1 });
+      removal.apply(write([KEPT_COPIES.put({ ...copy, isObsolete })]));
+    }
+
+    it("renames the copy, so that no later deployment starts on it", async () => {
+      keep();
+      const { notes, warnings } = await removal.remove();
+      assert.deepEqual([removal.renamed, notes], [["data@b"], ["Removing volume data on host-a"]]);
+      assert.match(warnings?.join() ?? "", /^volume data on host-b stays as data\.replaced-\d{8}-\d{6}/);
+    });
+
+    it("renames one that is not recorded yet, right after a promotion", async () => {
+      const promotion = Operation.fromPartial({
+        ...{ id: "1", kind: "restore", fromNodeId: "b", toNodeId: "a" },
+        ...{ phase: Phase.PHASE_SUCCEEDED, phaseSince: 5_000, volumes: [{ name: "data", toCreatedAt: 1 }] },
+      });
+      removal.apply(write([OPERATIONS.put(promotion)]));
+      await removal.remove();
+      assert.deepEqual(removal.renamed, ["data@b"]);
+    });
+
+    it("does not delete a copy that it cannot rename", async () => {
+      keep();
+      removal.kill("a");
+      removal.inUse.add("data");
+      assert.match((await removal.remove()).waiting ?? "", /it is in use/);
+      assert.deepEqual(removal.deleted, []);
+    });
+
+    it("deletes it with --all-volumes", async () => {
+      keep();
+      removal.data.selection = VolumeSelection.fromPartial({ withKeptCopies: true });
+      await removal.remove();
+      assert.deepEqual([removal.renamed, removal.deleted], [[], ["data@a", "data@b"]]);
+    });
+
+    it("deletes one that was found empty", async () => {
+      keep(true);
+      await removal.remove();
+      assert.deepEqual([removal.renamed, removal.deleted], [[], ["data@a", "data@b"]]);
+    });
   });
 
   it("does not wait for a node that was removed", async () => {

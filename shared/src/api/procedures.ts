@@ -31,7 +31,7 @@ export interface Procedure {
 export const RemoveStackSchema = Type.Object({
   /** Also removes the volumes that the stack declares or mounts, on all nodes. */
   Volumes: Flag,
-  /** With `Volumes`: also those that it created earlier, and no longer declares. */
+  /** With `Volumes`: also kept copies, and those that it created earlier and no longer declares. */
   AllVolumes: Flag,
   /** The volumes that the compose file declares as the stack's own. They are removed unless another stack owns or uses them. Default: those of the last deployment. */
   DeclaredVolumes: Names,

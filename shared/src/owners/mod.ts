@@ -8,5 +8,5 @@ export {
   REHEARSAL_BRIDGE,
 } from "./resources.ts";
 export { matchesStack, type OwnersView, StackNames } from "./stack-names.ts";
-export { otherUsers, removableVolumes, withStoredDeclarations } from "./stack-volumes.ts";
+export { otherUsers, removableVolumes, staysAsKeptCopy, withStoredDeclarations } from "./stack-volumes.ts";
 export { expandedUsesOf, ownersOf, type Use, usesOf, volumeOwnerOn } from "./uses.ts";

@@ -5,6 +5,7 @@ import { SCRATCH_PREFIX } from "../data/volume-mounts.ts";
 import { STACK_LABEL } from "../docker/stack.ts";
 import type { Node } from "../gen/creel/cluster/v1/objects.ts";
 import type { VolumeSelection } from "../gen/creel/cluster/v1/procedures.ts";
+import type { KeptCopy } from "../gen/creel/cluster/v1/standby.ts";
 import { STACK_RECORDS } from "../kinds/stack-record.ts";
 import type { OwnersView } from "./stack-names.ts";
 import { expandedUsesOf, volumeOwnerOn } from "./uses.ts";
@@ -55,6 +56,18 @@ export function removableVolumes(
       else volumes.push({ name, node });
     }
   return { volumes, warnings: [...warnings, ...keptDataWarnings(view, volumes)] };
+}
+
+/** Whether the removal renames this volume instead of deleting it, because it is one of the kept `copies`. */
+export function staysAsKeptCopy(
+  { withKeptCopies }: VolumeSelection,
+  copies: KeptCopy[],
+  name: string,
+  nodeId: string,
+): boolean {
+  return (
+    !withKeptCopies && copies.some((copy) => copy.name === name && copy.nodeId === nodeId && !copy.isObsolete)
+  );
 }
 
 /** Maps each volume that is used outside the stack to a description of its user. */

@@ -116,6 +116,8 @@ export class DataSteps {
         return {};
       case "keptCopy":
         return this.#keptCopy(node, kind.value.action, kind.value.name);
+      case "removeVolume":
+        return this.#keptCopy(node, "remove", kind.value);
       case "standby":
         return this.#standby(node, kind.value, operationId);
       default:
@@ -139,9 +141,14 @@ export class DataSteps {
     return { snapshots };
   }
 
-  #install({ machine, disk, now }: Node, { volumes, suffix }: Install, operationId: string): Result {
+  #install(node: Node, { volumes, suffix, take, labels }: Install, operationId: string): Result {
+    const { machine, disk, now } = node;
     const { engine } = machine;
     const kept: Record<string, string> = {};
+    for (const [name, source] of Object.entries(take)) {
+      this.#put(machine, name, this.volume(machine, source), labels[REPLACED_LABEL]);
+      this.#keptCopy(node, "remove", source);
+    }
     for (const name of volumes) {
       const [data, old] = [disk.scratch.get(`${operationId}/${name}`), disk.volumes.get(name)];
       if (data && old?.writes.length) this.#put(machine, `${name}.${suffix}`, old, name);

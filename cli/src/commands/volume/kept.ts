@@ -7,7 +7,7 @@ import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 
 const REASONS: Record<KeptCopy["Reason"], string> = {
-  replaced: "replaced by a restore or move",
+  replaced: "set aside by a restore, move or down -v",
   left: "left on its former node",
   dropped: "dropped by its service or stack",
   later: "later than the volume in use",

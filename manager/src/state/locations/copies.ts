@@ -37,6 +37,11 @@ export function hasUnreportedVolumes({ description }: Node): boolean {
   return (description?.volumes.length ?? 0) >= MAX_REPORTED_VOLUMES;
 }
 
+/** The removal of such a volume deletes none of its files. */
+export function isStoredByDriver(view: StoreView, name: string, nodeId: string): boolean {
+  return view.node(nodeId)?.description?.volumeFacts?.withDriver.includes(name) ?? false;
+}
+
 /** Whether the node has the data root on which the copy was made, as far as both are known. */
 export function isSameDisk({ engineId }: VolumeCopy, { description }: Node): boolean {
   return engineId === "" || !description?.engineId || engineId === description.engineId;

@@ -1,5 +1,13 @@
 export { mayReleaseData } from "./changes.ts";
-export { createdOn, existsOnAnyNode, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
+export {
+  createdOn,
+  existsOnAnyNode,
+  hasUnreportedVolumes,
+  isNeeded,
+  isStoredByDriver,
+  newCopy,
+  stateOf,
+} from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
 export { isExternal } from "./external-volumes.ts";
 export { forgottenMoveAdvice, nodesWithLaterVolume } from "./forgotten-moves.ts";

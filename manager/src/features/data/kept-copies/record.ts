@@ -12,6 +12,7 @@ import type { Loop } from "../../../orchestration/loops/loop.ts";
 import {
   createdOn,
   hasLastingUser,
+  isStoredByDriver,
   keptPlace,
   leavesKeptCopies,
   nodesWithLaterVolume,
@@ -114,9 +115,4 @@ function isOnDisk(view: StoreView, name: string, copy: VolumeCopy): boolean {
     stateOf(view, name, copy) === "present" &&
     !isStoredByDriver(view, name, node.id)
   );
-}
-
-/** No prune deletes the files of such a volume. */
-function isStoredByDriver(view: StoreView, name: string, nodeId: string): boolean {
-  return view.node(nodeId)?.description?.volumeFacts?.withDriver.includes(name) ?? false;
 }

@@ -1,6 +1,8 @@
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { type Measured, StandbyStep, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Install, type Measured, StandbyStep, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { NodeConnector } from "@creel/shared/tls";
+import { REPLACED_LABEL } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { runVolumeStep } from "../../volume-inventory/steps.ts";
 
@@ -27,6 +29,26 @@ export async function removeData(access: StepAccess, view: StoreView, copy: Kept
     ? { $case: "standby", value: StandbyStep.fromPartial({ action: "prune", copy: { id } }) }
     : { $case: "keptCopy", value: { action: "remove", name } };
   await run(access, view, copy, step);
+}
+
+/**
+ * Gives a kept volume a name that no service mounts, and the label by which it is discovered. It uses the step of an undo, which
+ * nodes of 0.7.0 have too. An empty volume stays under the old name if a stopped container mounts it.
+ */
+export async function setAside(
+  { peers, signal }: StepAccess,
+  node: Node,
+  name: string,
+  newName: string,
+): Promise<void> {
+  const value = Install.fromPartial({
+    volumes: [newName],
+    take: { [newName]: name },
+    labels: { [REPLACED_LABEL]: name },
+    suffix: "replaced",
+    isMove: true,
+  });
+  await runVolumeStep(peers, node, { $case: "install", value }, { signal, timeoutMs: TIMEOUT_MS });
 }
 
 async function run(

@@ -3,11 +3,13 @@ import { messageOf } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DoomedVolume, type StackRemoval } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import { otherUsers, ownersOf, removableVolumes } from "@creel/shared/owners";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
+import { otherUsers, ownersOf, removableVolumes, staysAsKeptCopy } from "@creel/shared/owners";
 import {
   createdOn,
   forgetCopies,
   isActive,
+  isStoredByDriver,
   operationsIn,
   replacesData,
   stateOf,
@@ -15,6 +17,9 @@ import {
 import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { nodeName } from "../../../state/task-texts.ts";
 import type { Progress, StepIo, Turn } from "../../base/procedures/procedure.ts";
+import { discoverKeptCopies } from "../../data/kept-copies/discover.ts";
+import { setAside } from "../../data/kept-copies/steps.ts";
+import { replacedAt } from "../../data/volume-operations/move-and-restore.ts";
 import { abortOperation } from "../../volume-inventory/operations.ts";
 import { runVolumeStep } from "../../volume-inventory/steps.ts";
 
@@ -70,20 +75,35 @@ function isReported(view: StoreView, { name, nodeId, createdAt }: DoomedVolume):
   return node !== undefined && createdOn(node, name) === createdAt;
 }
 
-/** Deletes the volumes on their nodes, waiting for nodes that are down. */
+/**
+ * Deletes the volumes on their nodes, waiting for nodes that are down. The data of a kept copy first gets another name. Under
+ * its own, the stack's next deployment would start on it.
+ */
 export async function removeVolumes(
   { view, procedure, data, now }: Turn<StackRemoval>,
   { peers, signal }: StepIo,
 ): Promise<Progress<StackRemoval>> {
   const others = otherUsers(view, procedure.subject);
   const textOf = ({ name, nodeId }: DoomedVolume) => `volume ${name} on ${nodeName(view, nodeId)}`;
+  const copies = [...view.list(KEPT_COPIES), ...discoverKeptCopies(view)];
+  const isKept = ({ name, nodeId }: DoomedVolume): boolean =>
+    data.selection !== undefined &&
+    staysAsKeptCopy(data.selection, copies, name, nodeId) &&
+    !isStoredByDriver(view, name, nodeId);
+  const keptName = ({ name }: DoomedVolume) => `${name.slice(0, 200)}.${replacedAt(procedure.stepSince)}`;
   const errors: string[] = [];
+  const [notes, warnings]: [string[], string[]] = [[], []];
   const remove = async (volume: DoomedVolume): Promise<DoomedVolume> => {
     const node = view.node(volume.nodeId);
     if (volume.removed || !node || !isReady(node)) return { ...volume, failingSince: 0 };
     try {
+      if (isKept(volume)) {
+        await setAside({ peers, signal }, node, volume.name, keptName(volume));
+        warnings.push(`${textOf(volume)} stays as ${keptName(volume)}: see creel volume kept`);
+      }
       const step = { $case: "removeVolume", value: volume.name } as const;
       await runVolumeStep(peers, node, step, { signal, timeoutMs: REMOVE_TIMEOUT_MS });
+      if (!isKept(volume)) notes.push(`Removing ${textOf(volume)}`);
       return { ...volume, removed: true, failingSince: 0 };
     } catch (error) {
       errors.push(`failed to remove ${textOf(volume)}: ${messageOf(error)}`);
@@ -92,13 +112,9 @@ export async function removeVolumes(
   };
   const present = data.volumes.filter((each) => isReported(view, each));
   const volumes = await Promise.all(present.filter(({ name }) => !others.has(name)).map(remove));
-  const progress = {
-    data: { volumes },
-    notes: volumes.filter(({ removed }) => removed).map((each) => `Removing ${textOf(each)}`),
-    warnings: present.flatMap(({ name }) =>
-      others.has(name) ? `volume ${name} stays: ${others.get(name)}` : [],
-    ),
-  };
+  for (const { name } of present)
+    if (others.has(name)) warnings.push(`volume ${name} stays: ${others.get(name)}`);
+  const progress = { data: { volumes }, notes: notes.sort(), warnings: warnings.sort() };
   const left = volumes.filter(({ removed }) => !removed);
   if (left.length === 0) return progress;
   if (left.some(({ failingSince }) => failingSince > 0 && now > failingSince + IN_USE_MS))

@@ -1,0 +1,47 @@
+// docs/data/kept-copies.md and snapshots.md: the data that stays through a stack's removal, and through a prune after a rewind.
+import assert from "node:assert/strict";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { SnapshotWorkload } from "../src/snapshots/run.ts";
+import { World } from "../src/world.ts";
+
+describe("kept copies:", () => {
+  let world: World;
+  let workload: SnapshotWorkload;
+  beforeEach(async () => {
+    world = new World(1, { managers: 1, workers: 2 }, 5_000);
+    workload = new SnapshotWorkload(world);
+    await workload.start({ "creel.standby": "10s", [STACK_LABEL]: "shop" });
+  });
+  afterEach(() => {
+    world.end();
+    assert.equal(world.failure, undefined, world.trace.lines.slice(-40).join("\n"));
+  });
+
+  const leader = () => world.leader() ?? assert.fail("there is no leader");
+  async function request(kind: NonNullable<ControlRequest["kind"]>): Promise<void> {
+    assert.ok(await workload.command(kind.$case, (manager) => manager.control({ kind })));
+    await world.advance(60_000);
+  }
+  const listed = async () => (await world.waitFor(leader().features.keptCopies.list(), 30_000)) ?? [];
+
+  it("down -v keeps the volume that a promotion has left, and the next deployment starts empty", async () => {
+    const home = workload.writer ?? assert.fail("the database does not run");
+    const { spec } = leader().view().serviceByName("db") ?? assert.fail();
+    await workload.command("failover promote", ({ features }) => features.failover.promote("db", false));
+    const writes = [...workload.steps.volume(home, "db").writes];
+    assert.ok(writes.length > 0 && workload.writer !== home);
+
+    // the operator discards the live data, and with it the writes that only its standby copy has
+    workload.checker.giveUp(Array.from({ length: 1_000 }, (_, i) => i).filter((i) => !writes.includes(i)));
+    const value = RemoveStack.fromPartial({ stack: "shop", volumes: { declared: ["db"] } });
+    await request({ $case: "removeStack", value });
+    const [copy, ...others] = await listed();
+    assert.deepEqual([copy?.Of, copy?.NodeID, others], [["db"], home.id, []]);
+    assert.deepEqual(workload.steps.volume(home, copy?.Name ?? "").writes, writes);
+
+    await request({ $case: "createService", value: { spec } });
+    assert.ok(workload.live.length > 0 && !workload.live.some((each) => writes.includes(each)));
+  });
+});
