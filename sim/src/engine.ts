@@ -248,8 +248,9 @@ export class SimulatedEngine {
       },
       isDataUnchanged: (id, since) => call(1, () => this.isDataUnchanged(this.#get(id), since)),
       exec: () => call(1, () => ({ exitCode: 0, output: "" })),
-      findVolume: () => call(1, () => undefined),
-      labelVolume: () => call(1, () => {}),
+      findVolume: (name) => call(1, () => this.listVolumes().find((each) => each.name === name)),
+      labelVolume: (name, labels) =>
+        call(1, () => void this.#volumeLabels.set(name, { ...this.#volumeLabels.get(name), ...labels })),
       volumeCreatedAt: (name) => call(1, () => this.volumes.get(name)),
       networks: () => call(1, () => [...this.#networks.values()]),
       createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),

@@ -137,7 +137,7 @@ volumes: {pg${version}: {}, each: {name: "each-{{.Task.Slot}}"}, node: {name: "o
         const plan = await creel(down, option, "--dry-run");
         assert.equal(/Would remove volume shop_pg15/.test(plan), !isKept);
         const output = await creel(down, option, "--yes");
-        assert.equal(/volume shop_pg15 on m1 stays as shop_pg15\.replaced-/.test(output), isKept);
+        assert.equal(/volume shop_pg15 on node1 stays as shop_pg15\.replaced-/.test(output), isKept, output);
         assert.deepEqual(
           volumes().flatMap((name) => /^shop_pg15(\.replaced)?/.exec(name)?.[0] ?? []),
           isKept ? ["shop_pg15.replaced"] : [],

@@ -1,6 +1,7 @@
 // docs/data/kept-copies.md and snapshots.md: the data that stays through a stack's removal, and through a prune after a rewind.
 import assert from "node:assert/strict";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { SnapshotWorkload } from "../src/snapshots/run.ts";
@@ -43,5 +44,42 @@ describe("kept copies:", () => {
 
     await request({ $case: "createService", value: { spec } });
     assert.ok(workload.live.length > 0 && !workload.live.some((each) => writes.includes(each)));
+  });
+
+  it("a manager that returns from a snapshot keeps the volume of a service that it has forgotten", async () => {
+    const [manager = assert.fail(), worker = assert.fail()] = world.machines;
+    async function create(name: string, labels: Record<string, string> = {}): Promise<void> {
+      const mounts = [{ type: "volume", source: name, target: "/data" }];
+      const spec = ServiceSpec.fromPartial({
+        ...{ name, labels, mode: { $case: "replicated", value: { replicas: 1 } } },
+        task: { container: { image: "db:1", mounts }, placement: { constraints: [`node.id==${worker.id}`] } },
+      });
+      await request({ $case: "createService", value: { spec } });
+    }
+    /** The volumes that a prune on the worker deletes, or skips as kept copies. */
+    const unused = () =>
+      ["removed", "again", "new", "cache"].flatMap((name) => {
+        const need = worker.needs.volumes.find((each) => each.name === name);
+        return need && !need.isKept ? [] : `${need ? "keeps" : "deletes"} ${name}`;
+      });
+    for (const name of ["removed", "again"]) {
+      await create(name);
+      await request({ $case: "removeService", value: leader().view().serviceByName(name)?.id ?? "" });
+    }
+    workload.snapshot(manager);
+    await create("again");
+    await create("new");
+    await create("cache", { "creel.volumes": "anywhere" });
+    await workload.rewind(manager, true);
+    await world.advance(120_000);
+    assert.deepEqual(unused(), ["deletes removed", "keeps again", "keeps new", "deletes cache"]);
+    const forgotten = async () =>
+      (await listed()).flatMap(({ Name, Reason }) => (Reason === "forgotten" ? Name : []));
+    assert.deepEqual((await forgotten()).sort(), ["again", "new"]);
+    assert.ok(!worker.engine.containers.values().some(({ spec }) => spec.mounts[0]?.source === "new"));
+
+    await create("again");
+    await create("new");
+    assert.deepEqual([unused(), await forgotten()], [["deletes removed", "deletes cache"], []]);
   });
 });

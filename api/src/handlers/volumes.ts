@@ -5,7 +5,7 @@ import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { isFolder, REPLACED_LABEL, UNDO_MS } from "@creel/shared/volume-mounts";
+import { isFolder, REPLACED_LABEL, UNDO_MS, USED_LABEL } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
@@ -148,10 +148,11 @@ export function refCountOf(volume: Volume, containers: readonly { mounts: readon
 
 /** A volume in Docker's format. */
 export function toVolume(volume: Volume): DockerVolume {
+  const { [USED_LABEL]: _, ...labels } = volume.labels;
   return {
     CreatedAt: fromNanos(volume.createdNanos),
     Driver: volume.driver || "local",
-    Labels: Object.keys(volume.labels).length > 0 ? volume.labels : null,
+    Labels: Object.keys(labels).length > 0 ? labels : null,
     Mountpoint: volume.mountpoint,
     Name: volume.name,
     Options: Object.keys(volume.options).length > 0 ? volume.options : null,

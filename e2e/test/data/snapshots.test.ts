@@ -63,8 +63,9 @@ describe("data and its copies", function () {
   });
 
   /** Restores the node from a snapshot that has only the first row. */
-  async function loseSecondRow(node: string): Promise<void> {
+  async function loseSecondRow(node: string, afterSnapshot?: () => Promise<void>): Promise<void> {
     fixture.lab.disk(node).snapshot();
+    await afterSnapshot?.();
     await sh("echo 2 >> /data/table");
     await refreshed();
     await returnToSnapshot(fixture.lab, node);
@@ -132,7 +133,27 @@ describe("data and its copies", function () {
   it("keeps the newer standby copy if the only manager is rewound with the data, and lets the operator keep the older data [long]", async () => {
     const { lab } = fixture;
     await start("manager", "node1");
-    await loseSecondRow("node1");
+    await loseSecondRow("node1", async () => {
+      const db = {
+        ...SLEEPER,
+        volumes: ["data:/data"],
+        deploy: { placement: { constraints: ["node.hostname==node2"] } },
+      };
+      const compose = JSON.stringify({ services: { db }, volumes: { data: {} } });
+      await new Project(lab, "forgotten").write({ "compose.yaml": compose }).ok("up", "--now");
+    });
+    const forgotten = await until(
+      "the volume of the forgotten deployment",
+      async () => (await keptCopies(lab)).find(({ Reason }) => Reason === "forgotten"),
+      WAIT_MS,
+    );
+    await until(
+      "its container is gone",
+      async () => (await creel(lab, "node2").ok("ps", "-aq", "--filter", "volume=forgotten_data")) === "",
+      WAIT_MS,
+    );
+    assert.match(await pruneVolumes(lab, "node2"), /^Skipped forgotten_data, which is a kept copy/m);
+    await cli("volume", "kept", "--remove", forgotten.ID);
     await followAdvice(lab, "older-data", "volume adopt");
     await refreshed();
     const [copy] = await kept(1);

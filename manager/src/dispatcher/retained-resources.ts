@@ -1,6 +1,12 @@
+import { isDeepStrictEqual } from "node:util";
 import { isCreelError } from "@creel/shared";
 import type { NeededVolume, ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { type Node, NodeDescription, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Node,
+  NodeDescription,
+  type Service,
+  type VolumeUse,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { FAILOVERS } from "@creel/shared/kinds/failover";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
@@ -9,7 +15,7 @@ import { serviceImages } from "@creel/shared/stack";
 import { expandName } from "@creel/shared/task-template";
 import { isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { replicasIn } from "../state/feature-state/scaling-rule.ts";
-import { hasLastingUser, isActive, replacesData } from "../state/locations/mod.ts";
+import { forgottenVolumesOn, hasLastingUser, isActive, replacesData } from "../state/locations/mod.ts";
 import { type ChangeSet, hasChangesOf, isJob, nextTask, type StoreView } from "../state/store/mod.ts";
 
 /** Limit on the slots for which a templated volume name is expanded per node. */
@@ -68,9 +74,14 @@ export function affectsRetainedResources(changes: ChangeSet): boolean {
   return (
     changes.full ||
     changes.volumes.size > 0 ||
+    changes.nodes.values().some(({ before, after }) => !isDeepStrictEqual(usedOn(before), usedOn(after))) ||
     changes.services.values().some(({ before, after }) => hasNeeds(before) || hasNeeds(after)) ||
     hasChangesOf(changes, OPERATIONS, FAILOVERS, KEPT_COPIES)
   );
+}
+
+function usedOn(node: Node | undefined): Record<string, VolumeUse> {
+  return node?.description?.volumeFacts?.used ?? {};
 }
 
 function hasNeeds(service: Service | undefined): boolean {
@@ -153,11 +164,14 @@ function formerVolumes(view: StoreView): FormerVolume[] {
   const failed = view
     .list(FAILOVERS)
     .flatMap(({ fromNodeId: nodeId, volumes }) => volumes.map(({ kept: name }) => ({ nodeId, name })));
+  const forgotten = view
+    .nodes()
+    .flatMap((node) => forgottenVolumesOn(view, node).map((name) => ({ nodeId: node.id, name })));
   const recorded = view
     .list(KEPT_COPIES)
     .filter(({ standby, isObsolete }) => !standby && !isObsolete)
     .map(({ nodeId, name }) => ({ nodeId, name, isRecorded: true }));
-  return [...used, ...left, ...failed, ...recorded].filter(({ name }) => !isFolder(name));
+  return [...used, ...left, ...failed, ...forgotten, ...recorded].filter(({ name }) => !isFolder(name));
 }
 
 /** Depends only on the spec, so that sleeping and waking send no messages to the nodes. */

@@ -1,9 +1,10 @@
 // docs/data/kept-copies.md: data that stops being live while its service goes on, and what prunes must leave.
 import assert from "node:assert/strict";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Preview } from "@creel/shared/gen/cluster/v1/previews.ts";
 import { PREVIEWS } from "@creel/shared/kinds/previews";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { RetainedResources } from "../../src/dispatcher/retained-resources.ts";
 import { KeptCopyController } from "../../src/features/data/kept-copies/controller.ts";
@@ -176,6 +177,69 @@ describe("a kept copy is recorded", () => {
         await join(removeNode(), engineId);
         assert.deepEqual(listed(), kept);
       });
+  });
+
+  describe("for a volume that tasks have used, and the managers have forgotten", () => {
+    /** The service has used the first of the volumes. */
+    function report(nodeId: string, volumes: string[], serviceId = "unknown", since = cluster.sim.now): void {
+      const used = Object.fromEntries(volumes.slice(0, 1).map((name) => [name, { serviceId, since }]));
+      cluster.sim.setVolumes(nodeId, volumes);
+      const { status, description = assert.fail() } = cluster.view.requireNode(nodeId);
+      cluster.sim.setNode(nodeId, status, { ...description, volumeFacts: VolumeFacts.fromPartial({ used }) });
+    }
+
+    it("which no prune removes before that either, until a service mounts it again", async () => {
+      report("n2", ["uploads", "stray"]);
+      assert.deepEqual(retained("n2"), ["uploads (kept)"]);
+      await settle();
+      assert.deepEqual([listed(), retained("n2")], [["n2 uploads forgotten"], ["uploads (kept)"]]);
+      cluster.run("app", undefined, ["uploads"]);
+      assert.deepEqual([cluster.view.of(KEPT_COPIES).size, retained("n2")], [0, ["uploads"]]);
+    });
+
+    it("and not again after the user has removed it", async () => {
+      report("n2", ["uploads"]);
+      await settle();
+      await remove();
+      await settle();
+      assert.deepEqual(listed(), []);
+      report("n2", []);
+      await settle();
+      assert.deepEqual([cluster.view.of(KEPT_COPIES).size, retained("n2")], [0, []]);
+    });
+
+    it("also if they know it as the unused volume of an earlier service", async () => {
+      cluster.removeService();
+      report("n1", ["data"]);
+      await settle();
+      assert.deepEqual([listed(), retained("n1")], [["n1 data forgotten"], ["data (kept)"]]);
+    });
+
+    for (const [title, serviceId, since] of [
+      ["a removed service", "db", undefined],
+      ["a service that its record no longer lists", "earlier", 0],
+    ] as const)
+      it(`but not for the volume of ${title}`, async () => {
+        report("n1", ["data"], serviceId, since);
+        cluster.removeService();
+        await settle();
+        assert.deepEqual([listed(), retained("n1")], [[], []]);
+      });
+
+    it("but not while another service uses it", async () => {
+      report("n1", ["data"]);
+      await settle();
+      assert.deepEqual([cluster.view.of(KEPT_COPIES).size, retained("n1")], [0, ["data"]]);
+    });
+
+    it("but not for one that is later, or that a restore has left", async () => {
+      report("n3", ["data"]);
+      cluster.wait(5_000);
+      cluster.operation({ fromNodeId: "n3", toNodeId: "n1" });
+      report("n2", ["data"]);
+      await settle();
+      assert.deepEqual(listed().sort(), ["n2 data later", "n3 data left"]);
+    });
   });
 
   describe("for a later volume that no record explains", () => {

@@ -20,7 +20,15 @@ export function report(cluster: Cluster, nodeId: string, volumes: Record<string,
   const stacks = Object.fromEntries(Object.entries(volumes).filter(([, stack]) => stack !== ""));
   cluster.setNode(nodeId, status, {
     ...description,
-    volumeFacts: { stacks, withDriver: [], drivers: {}, directories: {}, anonymous: [], setAside: {} },
+    volumeFacts: {
+      stacks,
+      withDriver: [],
+      drivers: {},
+      directories: {},
+      anonymous: [],
+      setAside: {},
+      used: {},
+    },
   });
 }
 

@@ -58,6 +58,7 @@ export interface KeptCopy {
     | "left"
     | "dropped"
     | "later"
+    | "forgotten"
     | "abandoned"
     | "newer"
     | "unrelated"

@@ -37,6 +37,9 @@ export const ANONYMOUS_LABEL = "creel.anonymous";
 /** Marks a volume that holds another volume's replaced content. The value is that volume's name. */
 export const REPLACED_LABEL = "creel.replaced";
 
+/** Records the last service that had a volume as its data: see worker/src/engine/volume-facts.ts. The API does not show it. */
+export const USED_LABEL = "creel.used";
+
 /** How long a restore can be undone. */
 export const UNDO_MS = 30 * 24 * 3_600_000;
 

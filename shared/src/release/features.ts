@@ -51,6 +51,9 @@ export const EXPOSED_PORTS: Feature = { what: "waiting for exposed ports", level
 /** Kept copies with the reason `later`. An older leader would delete the volume of one that was found empty. */
 export const LATER_VOLUMES: Feature = { what: "keeping later volumes", level: 7 };
 
+/** Kept copies with the reason `forgotten`, and `VolumeFacts.used`, which older managers would drop. */
+export const FORGOTTEN_VOLUMES: Feature = { what: "keeping forgotten volumes", level: 7 };
+
 /** A stack's removal keeps the kept copies among its volumes. An older leader would delete them, so no plan promises it. */
 export const COPIES_OUTLAST_STACKS: Feature = { what: "keeping copies when a stack is removed", level: 7 };
 

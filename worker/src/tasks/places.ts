@@ -2,9 +2,11 @@ import { isCreelError, messageOf } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { classifyPath, dataMounts } from "@creel/shared/mount-kinds";
+import { hasDriver } from "@creel/shared/owners";
 import { accessOf, placeNameOf } from "@creel/shared/places";
 import { isTemplate, policyOfTask } from "@creel/shared/policy";
 import { expandName } from "@creel/shared/task-template";
+import { labelOfUse, lastUseOf } from "../engine/volume-facts.ts";
 import type { TaskEnvironment } from "./environment.ts";
 
 /** An invalid path gets its own error when the container is created. */
@@ -47,6 +49,25 @@ export async function markMountedData(
     } catch (error) {
       // its first copy marks it too
       logger.debug({ name, error: messageOf(error) }, "cannot mark a task's data");
+    }
+  }
+}
+
+/** Records a started task's service on the volumes with its data, so that they are kept if the managers forget it. */
+export async function labelUsedVolumes(
+  { engine, context, logger }: TaskEnvironment,
+  task: Task,
+): Promise<void> {
+  for (const mount of policyOfTask(task).data.volumes) {
+    const name = nameOf(context, mount, task);
+    try {
+      const volume = name === undefined ? undefined : await engine.findVolume(name);
+      if (!volume || hasDriver(volume.driver, volume.options)) continue;
+      const use = { serviceId: task.serviceId, since: task.meta?.createdAt ?? 0 };
+      if (lastUseOf(volume)?.serviceId !== use.serviceId)
+        await engine.labelVolume(volume.name, labelOfUse(volume, use));
+    } catch (error) {
+      logger.warn({ name, error: messageOf(error) }, "cannot label a task's volume");
     }
   }
 }

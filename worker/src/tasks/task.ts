@@ -26,7 +26,7 @@ import {
   type TaskFailure,
   type TaskOutcome,
 } from "./outcomes.ts";
-import { checkMountDisks, markMountedData } from "./places.ts";
+import { checkMountDisks, labelUsedVolumes, markMountedData } from "./places.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
@@ -244,6 +244,7 @@ export class TaskRunner {
     }
     if (outcome) return outcome;
     if (!this.hadEnded && this.#hasPlaces) void markMountedData(this.#env, this.#task);
+    if (!this.hadEnded) void labelUsedVolumes(this.#env, this.#task);
     const supervision = new Supervision(this.#env, this.#containerId, {
       task: () => this.#task,
       state: () => this.#state,

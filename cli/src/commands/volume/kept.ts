@@ -11,6 +11,7 @@ const REASONS: Record<KeptCopy["Reason"], string> = {
   left: "left on its former node",
   dropped: "dropped by its service or stack",
   later: "later than the volume in use",
+  forgotten: "used by a service that the managers have forgotten",
   abandoned: "standby copy without an original",
   newer: "standby copy that may be newer",
   unrelated: "standby copy of other data",

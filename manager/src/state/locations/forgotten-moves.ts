@@ -1,12 +1,12 @@
-// Managers that return from a disk snapshot have forgotten the moves, promotions and restores since then.
-import type { Node, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+// Managers that return from a disk snapshot have forgotten the moves, promotions, restores and deployments since then.
+import type { Node, VolumeCopy, VolumeUse } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { hostnameOf } from "@creel/shared/node-name";
 import { hasLeft, occupiesNode, type StoreView } from "../store/mod.ts";
 import { createdOn, UNKNOWN } from "./copies.ts";
 import { keptCopyId } from "./kept-copies.ts";
 import { Locations } from "./locations.ts";
-import { operationsIn, replacesData } from "./operations.ts";
+import { involvesVolume, isActive, operationsIn, replacesData } from "./operations.ts";
 
 type Instance = Pick<VolumeCopy, "nodeId" | "createdAt">;
 
@@ -30,6 +30,37 @@ export function nodesWithLaterVolume(view: StoreView, name: string, { nodeId, cr
     .nodes()
     .filter((node) => node.id !== nodeId && timeOn(node) > createdAt && !hasLeft(node) && !isExplained(node))
     .sort((a, b) => timeOn(b) - timeOn(a));
+}
+
+/**
+ * The node's volumes whose last use no record and no operation explains. A volume's record outlives its services, so the managers
+ * have lost that part of their state.
+ */
+export function forgottenVolumesOn(view: StoreView, node: Node): string[] {
+  const isRecorded = (name: string, { serviceId, since }: VolumeUse): boolean => {
+    const copy = Locations.of(view)
+      .copiesOf(name)
+      .find(({ nodeId }) => nodeId === node.id);
+    if (!copy) return false;
+    // a later write of the record may have dropped that user
+    const writtenAt = view.volume(name)?.meta?.updatedAt ?? Infinity;
+    return (
+      view.service(serviceId) !== undefined ||
+      Object.values(copy.users).includes(serviceId) ||
+      writtenAt > since
+    );
+  };
+  const isOfOperation = (name: string): boolean =>
+    operationsIn(view).some(
+      (each) =>
+        replacesData(each) &&
+        involvesVolume(each, name) &&
+        each.fromNodeId === node.id &&
+        (isActive(each) || (createdOn(node, name) ?? 0) * 1000 < each.phaseSince),
+    );
+  return Object.entries(node.description?.volumeFacts?.used ?? {}).flatMap(([name, use]) =>
+    isRecorded(name, use) || isOfOperation(name) ? [] : name,
+  );
 }
 
 /** Advice if another node has a later volume of this name; otherwise empty. */

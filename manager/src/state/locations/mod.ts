@@ -10,7 +10,7 @@ export {
 } from "./copies.ts";
 export { nodePathsOf, usersOfPath } from "./directories.ts";
 export { isExternal } from "./external-volumes.ts";
-export { forgottenMoveAdvice, nodesWithLaterVolume } from "./forgotten-moves.ts";
+export { forgottenMoveAdvice, forgottenVolumesOn, nodesWithLaterVolume } from "./forgotten-moves.ts";
 export {
   asksForChoice,
   hasLastingUser,

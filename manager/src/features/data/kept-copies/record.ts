@@ -1,6 +1,6 @@
 // Records the volumes that stop being live while their service or stack goes on. discover.ts has what operations leave.
 import type { Millis } from "@creel/shared";
-import { isEnabled, LATER_VOLUMES } from "@creel/shared/features";
+import { FORGOTTEN_VOLUMES, isEnabled, LATER_VOLUMES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -11,6 +11,7 @@ import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import type { Loop } from "../../../orchestration/loops/loop.ts";
 import {
   createdOn,
+  forgottenVolumesOn,
   hasLastingUser,
   isStoredByDriver,
   keptPlace,
@@ -23,21 +24,24 @@ import { hasChangesOf, hasLeft, isReady, type StoreView } from "../../../state/s
 import { allInstances } from "../../volume-inventory/instances.ts";
 import { isInUse } from "./discover.ts";
 
-/** Records dropped and later volumes, and forgets those that are live again. It asks no node, so nothing delays it. */
+/** Records dropped, later and forgotten volumes, and forgets those that are live again. It asks no node, so nothing delays it. */
 export const keptCopyRecords: Loop = (view, changed, { now }) => {
   const { full, cluster, nodes, services, volumes } = changed;
   const hasChanged = full || cluster || nodes.size + services.size + volumes.size > 0;
   if (!hasChanged && !hasChangesOf(changed, KEPT_COPIES, OPERATIONS)) return { actions: [] };
   const records = view.of(KEPT_COPIES);
-  const found = formerVolumes(view, now).filter(({ id }) => !records.get(id));
+  const moved = records.list().flatMap((copy) => onRejoinedMachine(view, copy));
+  const found = formerVolumes(view, now).filter(
+    ({ id }) => !records.get(id) && !moved.some((write) => write.id === id),
+  );
   // the controller forgets the others, since a copy that a restore has renamed inherits their expiry
-  const own = records.list().filter(({ reason }) => reason === "dropped" || reason === "later");
+  const own = records.list().filter(({ reason }) => ["dropped", "later", "forgotten"].includes(reason));
   const live = own.filter((copy) => isInUse(view, copy) && !replacementOf(view, copy.name));
   return {
     actions: writeIfAny([
       ...found.map((copy) => KEPT_COPIES.put(copy, ABSENT)),
       ...live.map(({ id, meta }) => KEPT_COPIES.remove(id, meta.version)),
-      ...records.list().flatMap((copy) => onRejoinedMachine(view, copy)),
+      ...moved,
     ]),
   };
 };
@@ -62,8 +66,22 @@ function onRejoinedMachine(view: StoreView, copy: WithMeta<KeptCopy>): ObjectWri
   return [KEPT_COPIES.remove(copy.id, copy.meta.version), ...(isKnown ? [] : [KEPT_COPIES.put(moved)])];
 }
 
-/** The volumes that their services have dropped, and those that are later than a live one. */
+/** The volumes that are kept copies by the records and the nodes' reports alone. */
 export function formerVolumes(view: StoreView, now: Millis): KeptCopy[] {
+  const known = droppedAndLaterVolumes(view, now);
+  const forgotten = (isEnabled(FORGOTTEN_VOLUMES, view) ? view.nodes().filter(isReady) : []).flatMap((node) =>
+    forgottenVolumesOn(view, node).map((name) =>
+      keptPlace(node.id, name, { reason: "forgotten", time: now }),
+    ),
+  );
+  return [
+    ...known,
+    ...forgotten.filter((copy) => !isInUse(view, copy) && !known.some(({ id }) => id === copy.id)),
+  ];
+}
+
+/** The volumes that their services have dropped, and those that are later than a live one. */
+function droppedAndLaterVolumes(view: StoreView, now: Millis): KeptCopy[] {
   return allInstances(view).flatMap(({ name, nodeId, copy, services }) => {
     if (!copy || replacementOf(view, name)) return [];
     if (services.length === 0)
