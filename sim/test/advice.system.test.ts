@@ -35,6 +35,16 @@ async function rewind(workload: SnapshotWorkload, home: Machine): Promise<void> 
   await workload.rewind(home, true);
 }
 
+const FAILOVER = { "creel.standby": "10s", "creel.failover": "1h" };
+
+/** Lets the standby copy follow the data, and then fails over to it. */
+async function failOverEmptied(workload: SnapshotWorkload, home: Machine, world: World): Promise<void> {
+  await world.advance(12_000);
+  home.powerOff();
+  await world.advance(120_000, () => ![undefined, home].includes(workload.writer));
+  assert.ok(![undefined, home].includes(workload.writer), "it has failed over");
+}
+
 const CASES: Record<string, Case> = {
   "a rewind behind the standby copy": {
     kind: "older-data",
@@ -61,6 +71,28 @@ const CASES: Record<string, Case> = {
     },
     advice: { "backup restore": true, "backup run": false },
   },
+  "a failover to a standby copy of an emptied volume": {
+    kind: "data-shrunk",
+    labels: FAILOVER,
+    async cause(workload, home, world) {
+      workload.live.splice(0);
+      await failOverEmptied(workload, home, world);
+    },
+    advice: { "backup restore": true },
+  },
+  "a failover after a backup that is nearly empty": {
+    kind: "backup-missing",
+    labels: FAILOVER,
+    async cause(workload, home, world) {
+      workload.live.splice(1);
+      await backUp(workload);
+      await failOverEmptied(workload, home, world);
+      // more than the retention keeps
+      for (let i = 0; i < 3; i++) await backUp(workload);
+      await workload.command("backup prune", ({ features }) => features.backups.run("prune", []));
+    },
+    advice: { "backup restore": true },
+  },
   "a volume that is gone with its disk": {
     kind: "replicas-missing",
     cause: (workload, home) => workload.replaceDisk(home),
@@ -73,7 +105,7 @@ const CASES: Record<string, Case> = {
   },
   "a failover": {
     kind: "failed-over",
-    labels: { "creel.standby": "10s", "creel.failover": "1h" },
+    labels: FAILOVER,
     cause: async (_, home) => home.powerOff(),
     advice: { "failover ack": true },
   },

@@ -46,6 +46,27 @@ describe("kept copies:", () => {
     assert.ok(workload.live.length > 0 && !workload.live.some((each) => writes.includes(each)));
   });
 
+  for (const startedEmpty of [false, true])
+    it(`the copy from before a shrink ${startedEmpty ? "stays if a task starts empty and fills the volume" : "expires once the data has regrown"}`, async () => {
+      const reasons = async () => (await listed()).map(({ Reason }) => Reason);
+      await world.advance(180_000);
+      if (!startedEmpty) workload.checker.giveUp(workload.live);
+      workload.live.splice(0);
+      await world.advance(20_000);
+      assert.deepEqual(await reasons(), ["shrunk"]);
+      const { steps } = workload;
+      const { observe } = steps;
+      steps.observe = (step, work) => {
+        const result = observe(step, work);
+        for (const offer of result.captured?.offers ?? []) offer.startedEmpty = startedEmpty;
+        return result;
+      };
+      await world.advance(15_000);
+      steps.observe = observe;
+      await world.advance(180_000);
+      assert.deepEqual(await reasons(), startedEmpty ? ["emptied"] : []);
+    });
+
   it("a manager that returns from a snapshot keeps the volume of a service that it has forgotten", async () => {
     const [manager = assert.fail(), worker = assert.fail()] = world.machines;
     async function create(name: string, labels: Record<string, string> = {}): Promise<void> {

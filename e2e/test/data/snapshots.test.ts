@@ -194,6 +194,12 @@ describe("data and its copies", function () {
     await start("emptied", "node2");
     await sh("rm /data/table");
     await refreshed();
+    // a task starts on the empty volume, as after a failover, and fills it to its former size
+    await cli("service", "update", "--force", "emptied_db");
+    await sh("echo fresh > /data/table");
+    await refreshed();
+    await refreshed();
+    assert.equal((await kept(1))[0]?.Reason, "emptied");
     await followAdvice(lab, "data-shrunk", "backup restore");
     assert.equal(await rows(), "1");
     await refreshed();

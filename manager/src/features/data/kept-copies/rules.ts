@@ -6,7 +6,7 @@
 // | dropped           | is a volume that its service or stack has dropped    | never                                             |
 // | later             | has a live volume's name, and was created after it   | never                                             |
 // | forgotten         | was used by a task, but the managers have no record  | never                                             |
-// | shrunk            | is the standby copy from before a large shrink       | once the data has half of its former size again   |
+// | shrunk            | is the standby copy from before a large shrink       | once the same data has half of that size again    |
 // | emptied           | is that from before a task started on an empty place | if a later and a larger one have the same reason  |
 // | unrelated         | is the standby copy of data that was swapped by hand | likewise                                          |
 // | newer, abandoned  | is a standby copy with writes that the data may lack | never                                             |

@@ -2,11 +2,12 @@
 
 import { CreelError, invalid, type NonEmpty, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
-import { StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { type Offered, StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
-import { headOf } from "@creel/shared/lineage";
+import { headOf, relationTo } from "@creel/shared/lineage";
 import { SHRINK } from "@creel/shared/shrink";
 import { nodeAddress } from "../../../cluster/grpc/addresses.ts";
 import type { ControllerContext } from "../../../orchestration/controllers/controller.ts";
@@ -135,23 +136,37 @@ export async function transferGeneration(
   const kept = shrink ? [keptStandby(before, shrink.startedEmpty ? "emptied" : "shrunk", shrink)] : [];
   return {
     change: { ...change, keptGeneration },
-    writes: [...regrown(context.view(), copy, numbers), ...kept],
+    writes: [...regrown(context.view(), copy, { sizes: numbers, lineages, offers }), ...kept],
   };
 }
 
-/** Marks the generations from before a shrink as obsolete if the data has these sizes again. */
+/** The data of a new generation. `offers` are in the order of the copy's sources. */
+interface Received {
+  sizes: Record<string, number>;
+  lineages: Map<string, Lineage>;
+  offers: Offered[];
+}
+
+/**
+ * Marks the generations from before a shrink as obsolete if the same data has grown again. An earlier backup, or a database that
+ * was initialized on the empty volume, may be as large but lacks their writes.
+ */
 function regrown(
   view: StoreView,
   { sources, sourceNodeId }: StandbyCopy,
-  sizes: Record<string, number>,
+  { sizes, lineages, offers }: Received,
 ): ObjectWrite[] {
   const isOnlyInstance = (name: string): boolean => instancesNamed(view, name).length === 1;
   return view.list(KEPT_COPIES).flatMap((kept) => {
     const { reason, shrink, standby } = kept;
-    const source = sources.find(({ name }) => name === shrink?.name);
-    if (reason !== "shrunk" || !shrink || !source || kept.isObsolete) return [];
-    const isSameData = isOnlyInstance(source.name) || standby?.sourceNodeId === sourceNodeId;
-    const hasRegrown = (sizes[source.name] ?? 0) >= SHRINK.regrown * shrink.bytes;
-    return isSameData && hasRegrown ? KEPT_COPIES.put({ ...kept, isObsolete: true }) : [];
+    const index = sources.findIndex(({ name }) => name === shrink?.name);
+    if (reason !== "shrunk" || !shrink || !standby || index < 0 || kept.isObsolete) return [];
+    if (!isOnlyInstance(shrink.name) && standby.sourceNodeId !== sourceNodeId) return [];
+    if (offers[index]?.startedEmpty) return KEPT_COPIES.put({ ...kept, reason: "emptied" });
+    const hasRegrown = (sizes[shrink.name] ?? 0) >= SHRINK.regrown * shrink.bytes;
+    const descends = standby.sources.every(
+      ({ name, lineage }) => !lineage || relationTo(lineages.get(name), lineage) === "descends",
+    );
+    return hasRegrown && descends ? KEPT_COPIES.put({ ...kept, isObsolete: true }) : [];
   });
 }
