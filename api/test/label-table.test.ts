@@ -109,11 +109,12 @@ const SAMPLES: Record<LabelName, [value: string, needs?: Labels]> = {
   "creel.run": ["api"],
   "creel.scratch-for": ["data"],
   "creel.ssh": ["root@node1"],
+  "creel.used": ["1 db 1"],
 };
 
 /** Not taken from the table, so that giving deployers a label takes two edits. */
 const ADMIN_ONLY =
-  /^creel\.(stacks|build|public-address|addresses|cluster|compose-name|continuous-backup|copy|replaced|scratch-for|ssh)$/;
+  /^creel\.(stacks|build|public-address|addresses|cluster|compose-name|continuous-backup|copy|replaced|scratch-for|ssh|used)$/;
 const PLACES = ["service", "container"] as const;
 type Place = (typeof PLACES)[number];
 

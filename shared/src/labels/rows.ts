@@ -387,4 +387,10 @@ export const INTERNAL_LABELS = {
     adminOnly: true,
     meaning: "On a node: the SSH address that `creel cluster create` or `creel node add` used.",
   },
+  "creel.used": {
+    value: text,
+    on: ["volume"],
+    adminOnly: true,
+    meaning: "On a volume: the last service that had it as data. `volume inspect` does not show it.",
+  },
 } satisfies LabelTable;
