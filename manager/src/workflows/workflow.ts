@@ -23,27 +23,27 @@ export function isDone({ waiting, wakeAt, actions = [], failure }: StepProgress)
   return waiting === undefined && wakeAt === undefined && actions.length === 0 && failure === undefined;
 }
 
-/** A step must be idempotent, since a new leader repeats it. `Turn` is its input: one operation and the current cluster state. */
-export type Step<Turn, Progress = StepProgress, Io = never> =
+/** A step must be idempotent, since a new leader repeats it. `Round` is its input: one operation and the current cluster state. */
+export type Step<Round, Progress = StepProgress, Io = never> =
   | {
       /** Needs only the store, and runs in a round of the loops. */
-      advance(turn: Turn, checks: readonly RequestChecks[]): Progress;
+      advance(round: Round, checks: readonly RequestChecks[]): Progress;
     }
   | {
       /** Waits for I/O, and runs in a `StepExecutor`. */
-      perform(turn: Turn, io: Io): Promise<Progress>;
+      perform(round: Round, io: Io): Promise<Progress>;
     };
 
 /** One kind of long operation. */
-export interface Workflow<Turn, Progress extends StepProgress = StepProgress> {
-  /** One `Turn` for each unfinished operation. */
-  turns(view: StoreView, context: LoopContext): Turn[];
+export interface Workflow<Round, Progress extends StepProgress = StepProgress> {
+  /** One `Round` for each unfinished operation. */
+  rounds(view: StoreView, context: LoopContext): Round[];
   /** The steps with which the operation resumes. They run in one round, up to the first that is not done. */
-  stepsOf(turn: Turn): readonly Step<Turn, Progress>[];
+  stepsOf(round: Round): readonly Step<Round, Progress>[];
   /** Runs instead of the steps if the record requests a cancellation; otherwise returns undefined. */
-  cancel?(turn: Turn): Progress | undefined;
+  cancel?(round: Round): Progress | undefined;
   /** Handles a `CreelError` from a step. Without this hook, the loop fails and is retried. */
-  onError?(turn: Turn, error: CreelError): Progress;
+  onError?(round: Round, error: CreelError): Progress;
   /** Stores the progress in the record. */
-  record(turn: Turn, progress: Progress): LoopResult;
+  record(round: Round, progress: Progress): LoopResult;
 }

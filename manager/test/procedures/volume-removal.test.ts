@@ -10,7 +10,7 @@ import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { removableVolumes, withStoredDeclarations } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
-import type { Progress, StepIo, Turn } from "../../src/features/base/procedures/procedure.ts";
+import type { Progress, Round, StepIo } from "../../src/features/base/procedures/procedure.ts";
 import {
   awaitReports,
   endOperations,
@@ -63,13 +63,13 @@ class Removal extends Sim {
     this.service(`${stack}_app`, aServiceSpec(`${stack}_app`, 1, { labels, task }));
   }
 
-  get turn(): Turn<StackRemoval> {
+  get round(): Round<StackRemoval> {
     const procedure = Procedure.fromPartial({ subject: "s", stepSince: this.#startedAt });
     return { view: this.view, procedure, data: this.data, now: this.now };
   }
 
   list(): void {
-    Object.assign(this.data, listVolumes(this.turn).data);
+    Object.assign(this.data, listVolumes(this.round).data);
   }
 
   async remove(): Promise<Progress<StackRemoval>> {
@@ -86,7 +86,7 @@ class Removal extends Sim {
         },
       },
     });
-    const progress = await removeVolumes(this.turn, { peers: { open } } as unknown as StepIo);
+    const progress = await removeVolumes(this.round, { peers: { open } } as unknown as StepIo);
     Object.assign(this.data, progress.data);
     return progress;
   }
@@ -254,7 +254,7 @@ describe("down -v", () => {
   });
 
   it("waits up to 15 s until all nodes report their volumes as gone", () => {
-    const waits = (): boolean => awaitReports(removal.turn).waiting !== undefined;
+    const waits = (): boolean => awaitReports(removal.round).waiting !== undefined;
     removal.report("a", {});
     assert.equal(waits(), true);
     removal.now += 15_000;
@@ -298,7 +298,7 @@ describe("down -v, with an operation under way,", () => {
       removal.mount("t", { external: ["lent"] });
       removal.data = StackRemoval.fromPartial({ selection });
       removal.apply(write([OPERATIONS.put(Operation.fromPartial({ id: "1", ...operation }))]));
-      const { waiting, writes = [] } = endOperations(removal.turn, ["declared", "other"]);
+      const { waiting, writes = [] } = endOperations(removal.round, ["declared", "other"]);
       assert.equal(writes.length > 0 ? "cancels" : waiting ? "awaits" : "ignores", outcome);
     });
 });
@@ -314,7 +314,7 @@ describe("down -v ends the record of a volume on a removed node", () => {
     });
     removal.apply(putVolume("data", [copy]));
     removal.data.selection = VolumeSelection.fromPartial(selection);
-    removal.apply(...(awaitReports(removal.turn).actions ?? []));
+    removal.apply(...(awaitReports(removal.round).actions ?? []));
     return removal.view.volumes().map(({ id }) => id);
   }
 

@@ -11,7 +11,7 @@ import type { Step, StepProgress } from "../../../workflows/workflow.ts";
 const MAX_RUNNING = 1_000;
 
 /** The input of one evaluation of a step. `Data` is the procedure's kind-specific state. */
-export interface Turn<Data> {
+export interface Round<Data> {
   view: StoreView;
   procedure: Procedure;
   data: Data;
@@ -43,7 +43,7 @@ export type ProcedureStep<Data> = {
   applies?(data: Data): boolean;
   /** From this step on, the procedure cannot be cancelled. */
   irreversible?: true;
-} & Step<Turn<Data>, Progress<Data>, StepIo>;
+} & Step<Round<Data>, Progress<Data>, StepIo>;
 
 /** The fields of a procedure that hold the data of its kind. */
 export type DataField = "removal" | "drain" | "migration";
@@ -56,11 +56,11 @@ export interface ProcedureType<Field extends DataField> {
   owns?(data: DataOf<Field>): boolean;
   steps: readonly ProcedureStep<DataOf<Field>>[];
   /** Whether its goal was reached in another way. It then succeeds without further steps. */
-  isObsolete?(turn: Turn<DataOf<Field>>): boolean;
+  isObsolete?(round: Round<DataOf<Field>>): boolean;
   /** Handles a cancellation by finishing only the current step, so that later steps can roll back. */
-  onCancel?(turn: Turn<DataOf<Field>>): Progress<DataOf<Field>>;
+  onCancel?(round: Round<DataOf<Field>>): Progress<DataOf<Field>>;
   /** Additional writes when the procedure fails or is cancelled. */
-  cleanUp?(turn: Turn<DataOf<Field>>): ObjectWrite[];
+  cleanUp?(round: Round<DataOf<Field>>): ObjectWrite[];
 }
 
 export function runningProcedures(view: StoreView): Procedure[] {

@@ -20,9 +20,9 @@ import {
   type ProcedureStep,
   type ProcedureType,
   type Progress,
+  type Round,
   runningProcedures,
   type StepIo,
-  type Turn,
 } from "./procedure.ts";
 
 /** Polling is needed because timeouts and holds expire without a store change. */
@@ -35,19 +35,19 @@ export function procedureLoop<F extends DataField>(
   type: ProcedureType<F>,
   checks: readonly RequestChecks[],
 ): Loop {
-  const workflow: Workflow<Turn<DataOf<F>>, Progress<DataOf<F>>> = {
-    turns: (view, { now }) => turnsOf(type, view, now),
-    stepsOf: (turn) => stepsOf(type, turn),
-    cancel(turn) {
-      if (!turn.procedure.cancelled || type.isObsolete?.(turn)) return undefined;
+  const workflow: Workflow<Round<DataOf<F>>, Progress<DataOf<F>>> = {
+    rounds: (view, { now }) => turnsOf(type, view, now),
+    stepsOf: (round) => stepsOf(type, round),
+    cancel(round) {
+      if (!round.procedure.cancelled || type.isObsolete?.(round)) return undefined;
       if (!type.onCancel) return { failure: "it was cancelled" };
-      turn.procedure = { ...turn.procedure, cancelled: false, cancellable: false };
-      return type.onCancel(turn);
+      round.procedure = { ...round.procedure, cancelled: false, cancellable: false };
+      return type.onCancel(round);
     },
     onError: (_, error) => ({ failure: messageOf(error) }),
-    record: (turn, progress) => ({
-      actions: record(type, turn, progress),
-      wakeAt: turn.procedure.stalled ? undefined : turn.now + TICK_MS,
+    record: (round, progress) => ({
+      actions: record(type, round, progress),
+      wakeAt: round.procedure.stalled ? undefined : round.now + TICK_MS,
     }),
   };
   return workflowLoop(workflow, checks);
@@ -57,7 +57,7 @@ function turnsOf<F extends DataField>(
   { field, owns }: ProcedureType<F>,
   view: StoreView,
   now: Millis,
-): Turn<DataOf<F>>[] {
+): Round<DataOf<F>>[] {
   return runningProcedures(view).flatMap((procedure) => {
     const data = procedure[field];
     return data && (owns?.(data) ?? true) ? [{ view, procedure, data, now }] : [];
@@ -66,32 +66,32 @@ function turnsOf<F extends DataField>(
 
 function stepsOf<F extends DataField>(
   type: ProcedureType<F>,
-  turn: Turn<DataOf<F>>,
-): Step<Turn<DataOf<F>>, Progress<DataOf<F>>, StepIo>[] {
-  const { step: name, stepSince } = turn.procedure;
+  round: Round<DataOf<F>>,
+): Step<Round<DataOf<F>>, Progress<DataOf<F>>, StepIo>[] {
+  const { step: name, stepSince } = round.procedure;
   const step = type.steps.find((each) => each.name === name);
-  const isSkipped = stepSince === 0 && step?.applies?.(turn.data) === false;
-  if (isSkipped || type.isObsolete?.(turn)) return [{ advance: () => ({}) }];
+  const isSkipped = stepSince === 0 && step?.applies?.(round.data) === false;
+  if (isSkipped || type.isObsolete?.(round)) return [{ advance: () => ({}) }];
   if (!step) return [{ advance: () => ({ waiting: `waiting for a leader that knows the step ${name}` }) }];
-  return stepSince > 0 ? [step] : [{ advance: (_, checks) => begin(step, turn, checks) }, step];
+  return stepSince > 0 ? [step] : [{ advance: (_, checks) => begin(step, round, checks) }, step];
 }
 
 /** Marks the step as begun, unless a feature holds it. */
 function begin<Data>(
   step: ProcedureStep<Data>,
-  turn: Turn<Data>,
+  round: Round<Data>,
   checks: readonly RequestChecks[],
 ): Progress<Data> {
-  const { view, procedure, now } = turn;
+  const { view, procedure, now } = round;
   const holds = checks.flatMap((each) => each.holdStep?.(procedure, view, now) || []);
   const waiting = holds.find((hold) => typeof hold === "string");
   if (waiting) {
-    turn.procedure = { ...procedure, heldSince: procedure.heldSince ?? Math.round(now) };
+    round.procedure = { ...procedure, heldSince: procedure.heldSince ?? Math.round(now) };
     return { waiting };
   }
   const warnings = holds.flatMap((hold) => (typeof hold === "string" ? [] : hold.warning));
   const cancellable = procedure.cancellable && !step.irreversible;
-  turn.procedure = { ...procedure, stepSince: now, cancellable, notes: notesAfter(procedure, { warnings }) };
+  round.procedure = { ...procedure, stepSince: now, cancellable, notes: notesAfter(procedure, { warnings }) };
   // An irreversible step runs only after `cancellable: false` is committed.
   return "perform" in step || cancellable !== procedure.cancellable ? { waiting: "" } : {};
 }
@@ -111,17 +111,17 @@ function notesAfter(
   return [...procedure.notes, ...added].slice(0, MAX_NOTES);
 }
 
-/** The actions that store the result of a turn. */
+/** The actions that store the result of a round. */
 function record<F extends DataField>(
   type: ProcedureType<F>,
-  turn: Turn<DataOf<F>>,
+  round: Round<DataOf<F>>,
   progress: Progress<DataOf<F>>,
 ): Action[] {
-  const { view, procedure } = turn;
-  if (type.isObsolete?.(turn))
+  const { view, procedure } = round;
+  if (type.isObsolete?.(round))
     return [write([PROCEDURES.put({ ...procedure, ...SUCCEEDED }, procedure.meta?.version)])];
   const { waiting, failure, stalled = false, writes = [] } = progress;
-  const data = { ...turn.data, ...progress.data };
+  const data = { ...round.data, ...progress.data };
   const next: Procedure = {
     ...procedure,
     [type.field]: data,
@@ -135,7 +135,7 @@ function record<F extends DataField>(
     const following = later.find((step) => step.applies?.(data) ?? true);
     Object.assign(next, following ? { step: following.name, stepSince: 0, heldSince: undefined } : SUCCEEDED);
   }
-  const all = [...writes, ...((failure !== undefined && type.cleanUp?.({ ...turn, data })) || [])];
+  const all = [...writes, ...((failure !== undefined && type.cleanUp?.({ ...round, data })) || [])];
   if (all.length === 0 && isDeepStrictEqual(next, view.of(PROCEDURES).get(procedure.id))) return [];
   return [write([PROCEDURES.put(next, procedure.meta?.version), ...all])];
 }
@@ -146,15 +146,15 @@ export function procedureController<F extends DataField>(
   { peers, control, raft }: Omit<StepIo, "signal" | "clock">,
 ): Controller {
   const executor = new StepExecutor(({ view, clock, propose, logger }) =>
-    turnsOf(type, view(), clock.now()).flatMap((turn) => {
-      const { id, step: name, cancelled } = turn.procedure;
-      const [step] = stepsOf(type, turn);
+    turnsOf(type, view(), clock.now()).flatMap((round) => {
+      const { id, step: name, cancelled } = round.procedure;
+      const [step] = stepsOf(type, round);
       if (cancelled || !step || !("perform" in step)) return [];
       const attempt = async (signal: AbortSignal): Promise<void> => {
         const progress = await step
-          .perform(turn, { peers, control, raft, signal, clock })
+          .perform(round, { peers, control, raft, signal, clock })
           .catch((error: unknown): Progress<DataOf<F>> => ({ waiting: messageOf(error) }));
-        await propose([...record(type, turn, progress), ...(progress.actions ?? [])]).catch(
+        await propose([...record(type, round, progress), ...(progress.actions ?? [])]).catch(
           (error: unknown) => logger.debug({ id, step: name, error: messageOf(error) }, "repeating a step"),
         );
       };

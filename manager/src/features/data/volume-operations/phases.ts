@@ -18,17 +18,17 @@ import { promote } from "./promotion.ts";
 import {
   awaitStart,
   type OperationProgress,
-  type OperationTurn,
+  type OperationRound,
   stopVolumeTasks,
   switchOver,
 } from "./volume-holds.ts";
 
-type PhaseStep = { phase: Phase } & Step<OperationTurn, OperationProgress, OperationContext>;
+type PhaseStep = { phase: Phase } & Step<OperationRound, OperationProgress, OperationContext>;
 
 /** Wraps a step that runs on nodes. `run` returns its changes to the operation; the last step finishes the operation itself. */
 const onNodes =
   (run: (work: OperationContext) => Promise<Partial<Operation>> | Promise<void>) =>
-  async (_: OperationTurn, work: OperationContext): Promise<OperationProgress> => ({
+  async (_: OperationRound, work: OperationContext): Promise<OperationProgress> => ({
     data: (await run(work)) || {},
   });
 
@@ -77,8 +77,8 @@ function advanced(operation: Operation, { failure, data }: OperationProgress, no
 }
 
 /** The workflow of volume operations. Cancelling marks the record as finished, and the executor then aborts the running step. */
-export const VOLUME_OPERATIONS: Workflow<OperationTurn, OperationProgress> = {
-  turns: (view, { now }) =>
+export const VOLUME_OPERATIONS: Workflow<OperationRound, OperationProgress> = {
+  rounds: (view, { now }) =>
     view
       .list(OPERATIONS)
       .filter(isActive)

@@ -53,7 +53,7 @@ const MAX_FAILURES = 3;
 const RETURN_MS = 10_000;
 
 /** The input of one evaluation of an operation's step. */
-export interface OperationTurn {
+export interface OperationRound {
   view: StoreView;
   operation: Operation;
   now: Millis;
@@ -63,7 +63,7 @@ export interface OperationTurn {
 export type OperationProgress = StepProgress & { data?: Partial<Operation> };
 
 /** Stops the tasks that use the volumes. */
-export function stopVolumeTasks({ view, operation, now }: OperationTurn): OperationProgress {
+export function stopVolumeTasks({ view, operation, now }: OperationRound): OperationProgress {
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
   const down = downNodeOf(view, operation);
   if (down) return awaitNode(view, operation, down, now);
@@ -135,7 +135,7 @@ function describeMemberWait(view: StoreView, member: TaskRecord): string {
 }
 
 /** Records the volumes' new location. */
-export function switchOver({ view, operation, now }: OperationTurn): OperationProgress {
+export function switchOver({ view, operation, now }: OperationRound): OperationProgress {
   const node = view.node(operation.toNodeId);
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
   const isSwitched = ({ name, toCreatedAt }: OperationVolume) =>
@@ -171,7 +171,7 @@ export function switchOver({ view, operation, now }: OperationTurn): OperationPr
 }
 
 /** Waits until the tasks are ready on the new node. */
-export function awaitStart({ view, operation, now }: OperationTurn): OperationProgress {
+export function awaitStart({ view, operation, now }: OperationRound): OperationProgress {
   const { toNodeId, phaseSince } = operation;
   if (isDown(view.node(toNodeId)))
     return awaitNode(view, operation, toNodeId, now, notStartedText(view, operation, "that node is down"));

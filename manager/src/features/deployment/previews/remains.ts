@@ -18,7 +18,7 @@ import { openNode } from "../../../cluster/grpc/addresses.ts";
 import { Locations, putVolume } from "../../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { nodeName } from "../../../state/task-texts.ts";
-import type { Progress, StepIo, Turn } from "../../base/procedures/procedure.ts";
+import type { Progress, Round, StepIo } from "../../base/procedures/procedure.ts";
 import { imagesOf } from "./expiry.ts";
 
 const TIMEOUT_MS = 10 * 60_000;
@@ -26,7 +26,7 @@ const MAX_ERROR_LENGTH = 300;
 
 /** Deletes the preview's volumes, images and logs on every node, waiting for nodes that are down. */
 export async function clearNodes(
-  { view, procedure }: Turn<StackRemoval>,
+  { view, procedure }: Round<StackRemoval>,
   io: StepIo,
 ): Promise<Progress<StackRemoval>> {
   const preview = previewOf(view, procedure.subject);
@@ -99,7 +99,7 @@ function reportsVolumes(
 }
 
 /** Removes the preview's record last, which frees its name. Unlike an ordinary stack, it also loses its ownership and env records. */
-export function forgetPreview({ view, procedure }: Turn<StackRemoval>): Progress<StackRemoval> {
+export function forgetPreview({ view, procedure }: Round<StackRemoval>): Progress<StackRemoval> {
   const stack = procedure.subject;
   const actions = lostVolumes(view, stack);
   if (actions.length > 0) return { actions };

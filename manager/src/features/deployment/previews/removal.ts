@@ -18,7 +18,7 @@ export const PREVIEW_REMOVAL: ProcedureType<"removal"> = {
     { name: "tasks", advance: awaitTasks },
     {
       name: "operations",
-      advance: (turn) => endOperations(turn, previewOf(turn.view, turn.procedure.subject)?.copiedVolumes),
+      advance: (round) => endOperations(round, previewOf(round.view, round.procedure.subject)?.copiedVolumes),
     },
     { name: "nodes", perform: clearNodes },
     { name: "records", advance: forgetPreview },

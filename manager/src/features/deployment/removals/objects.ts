@@ -9,7 +9,7 @@ import type { RequestChecks } from "../../../control/proposal.ts";
 import { mayStillBeRunning } from "../../../orchestration/loops/jobs/run.ts";
 import { CONFIGS, SECRETS, servicesUsing } from "../../../state/secrets-and-configs.ts";
 import { errorCodeOf, findAttachment, type StoreView, stackOf } from "../../../state/store/mod.ts";
-import type { Progress, Turn } from "../../base/procedures/procedure.ts";
+import type { Progress, Round } from "../../base/procedures/procedure.ts";
 import { selectedVolumes } from "./volumes.ts";
 
 /** How long tasks may take to stop, beyond their grace period. */
@@ -39,10 +39,10 @@ export function objectsOf(view: StoreView, stack: string): StackObject[] {
 
 /** Removes the services first, then the secrets, configs and networks that are no longer in use. */
 export function removeObjects(
-  turn: Turn<StackRemoval>,
+  round: Round<StackRemoval>,
   checks: readonly RequestChecks[],
 ): Progress<StackRemoval> {
-  const { view, procedure, data } = turn;
+  const { view, procedure, data } = round;
   const objects = objectsOf(view, procedure.subject);
   const services = objects.flatMap(({ kind, id }) => (kind === "service" && view.service(id)) || []);
   const due = objects.filter((each) =>
@@ -50,7 +50,7 @@ export function removeObjects(
   );
   // A deployment may have been accepted just before the removal was stored.
   const deployments = deploymentsOf(view, procedure.subject);
-  const hooks = failedHooks(turn);
+  const hooks = failedHooks(round);
   if (due.length + deployments.length > 0) {
     const serviceIds = [...new Set([...data.serviceIds, ...services.map(({ id }) => id)])];
     const gracePeriod = maxOf([
@@ -97,7 +97,7 @@ function removalBlocker(
 }
 
 /** Collects pre_stop hook failures. Must run in every round, since a removed service's exited task is stored for only one. */
-function failedHooks({ view, data }: Turn<StackRemoval>): {
+function failedHooks({ view, data }: Round<StackRemoval>): {
   warnings: string[];
   data: Partial<StackRemoval>;
 } {
@@ -114,9 +114,9 @@ function failedHooks({ view, data }: Turn<StackRemoval>): {
 }
 
 /** Waits until the tasks have exited. A node that is down stops its tasks when it returns. */
-export function awaitTasks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
-  const { view, procedure, data, now } = turn;
-  const hooks = failedHooks(turn);
+export function awaitTasks(round: Round<StackRemoval>): Progress<StackRemoval> {
+  const { view, procedure, data, now } = round;
+  const hooks = failedHooks(round);
   const left = data.serviceIds
     .flatMap((id) => view.recordsOfService(id))
     .filter((task) => mayStillBeRunning(view, task));
@@ -131,10 +131,10 @@ export function awaitTasks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
 }
 
 /** A failed `pre_stop` hook may have been meant to save the data, so the volumes stay. */
-export function checkHooks(turn: Turn<StackRemoval>): Progress<StackRemoval> {
+export function checkHooks(round: Round<StackRemoval>): Progress<StackRemoval> {
   return {
     failure: "a pre_stop hook has failed",
-    warnings: selectedVolumes(turn).map(
+    warnings: selectedVolumes(round).map(
       ({ name, node }) =>
         `volume ${name} stays: remove it with creel volume rm --node ${hostnameOf(node)} ${name}`,
     ),

@@ -16,7 +16,7 @@ export const REMOVAL: ProcedureType<"removal"> = {
     {
       name: "operations",
       applies: (data) => Boolean(data.selection),
-      advance: (turn) => endOperations(turn, turn.data.selection?.declared),
+      advance: (round) => endOperations(round, round.data.selection?.declared),
     },
     { name: "inventory", applies: (data) => Boolean(data.selection), advance: listVolumes },
     { name: "volumes", applies: hasVolumes, perform: removeVolumes },

@@ -16,7 +16,7 @@ import {
 } from "../../../state/locations/mod.ts";
 import { isDown, isReady, type StoreView } from "../../../state/store/mod.ts";
 import { nodeName } from "../../../state/task-texts.ts";
-import type { Progress, StepIo, Turn } from "../../base/procedures/procedure.ts";
+import type { Progress, Round, StepIo } from "../../base/procedures/procedure.ts";
 import { discoverKeptCopies } from "../../data/kept-copies/discover.ts";
 import { setAside } from "../../data/kept-copies/steps.ts";
 import { replacedAt } from "../../data/volume-operations/move-and-restore.ts";
@@ -30,7 +30,7 @@ const REPORT_MS = 15_000;
 
 /** Cancels the moves and restores that would bring a volume back, and lets backups finish. */
 export function endOperations(
-  { view, procedure, data: { selection }, now }: Turn<StackRemoval>,
+  { view, procedure, data: { selection }, now }: Round<StackRemoval>,
   declared: string[] = [],
 ): Progress<StackRemoval> {
   const stack = procedure.subject;
@@ -58,13 +58,13 @@ export function selectedVolumes({
   view,
   procedure,
   data,
-}: Turn<StackRemoval>): { name: string; node: Node }[] {
+}: Round<StackRemoval>): { name: string; node: Node }[] {
   return data.selection ? removableVolumes(view, procedure.subject, data.selection).volumes : [];
 }
 
 /** Freezes the list of volumes to delete, so that volumes created later are safe. */
-export function listVolumes(turn: Turn<StackRemoval>): Progress<StackRemoval> {
-  const volumes = selectedVolumes(turn).map(({ name, node }) =>
+export function listVolumes(round: Round<StackRemoval>): Progress<StackRemoval> {
+  const volumes = selectedVolumes(round).map(({ name, node }) =>
     DoomedVolume.fromPartial({ name, nodeId: node.id, createdAt: createdOn(node, name) }),
   );
   return { data: { volumes } };
@@ -80,7 +80,7 @@ function isReported(view: StoreView, { name, nodeId, createdAt }: DoomedVolume):
  * its own, the stack's next deployment would start on it.
  */
 export async function removeVolumes(
-  { view, procedure, data, now }: Turn<StackRemoval>,
+  { view, procedure, data, now }: Round<StackRemoval>,
   { peers, signal }: StepIo,
 ): Promise<Progress<StackRemoval>> {
   const others = otherUsers(view, procedure.subject);
@@ -128,11 +128,11 @@ export async function removeVolumes(
 }
 
 /** Until a node reports a volume as gone, the next deployment would expect its data there. */
-export function awaitReports(turn: Turn<StackRemoval>): Progress<StackRemoval> {
-  const { view, procedure, data, now } = turn;
+export function awaitReports(round: Round<StackRemoval>): Progress<StackRemoval> {
+  const { view, procedure, data, now } = round;
   const isPending =
     now < procedure.stepSince + REPORT_MS && data.volumes.some((each) => isReported(view, each));
-  return isPending ? { waiting: "waiting for the nodes to confirm" } : forgetLostVolumes(turn);
+  return isPending ? { waiting: "waiting for the nodes to confirm" } : forgetLostVolumes(round);
 }
 
 /** Ends the records of the stack's lost volumes, as on a removed node. A new stack of its name would wait for their data. */
@@ -140,7 +140,7 @@ function forgetLostVolumes({
   view,
   procedure,
   data: { selection },
-}: Turn<StackRemoval>): Progress<StackRemoval> {
+}: Round<StackRemoval>): Progress<StackRemoval> {
   if (!selection) return {};
   const others = otherUsers(view, procedure.subject);
   const used = view.of(STACK_RECORDS).get(procedure.subject)?.volumes ?? [];

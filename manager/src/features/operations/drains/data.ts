@@ -11,7 +11,7 @@ import { policyOf } from "@creel/shared/policy";
 import { type NodeData, type NodeDirectory, pinningPath } from "@creel/shared/retirement";
 import { isActive, operationsIn, replacementText, replacesData } from "../../../state/locations/mod.ts";
 import { isAwaited, isLive, isPerNode, isReady, type StoreView, stackOf } from "../../../state/store/mod.ts";
-import type { Progress, Turn } from "../../base/procedures/procedure.ts";
+import type { Progress, Round } from "../../base/procedures/procedure.ts";
 import { allRecordedInstances, isPerNodeInstance } from "../../volume-inventory/instances.ts";
 import { abortOperation, assignOperationIds, moveOf } from "../../volume-inventory/operations.ts";
 
@@ -46,7 +46,7 @@ export function dataOn(view: StoreView, node: Node): NodeData {
 }
 
 /** Moves the volumes to other nodes, one after the other. */
-export function moveVolumes({ view, data: { request, moveId }, now }: Turn<NodeDrain>): Progress<NodeDrain> {
+export function moveVolumes({ view, data: { request, moveId }, now }: Round<NodeDrain>): Progress<NodeDrain> {
   const own = view.of(OPERATIONS).get(moveId);
   if (own) return followMove(view, own);
   const other = operationsIn(view).find(
@@ -75,7 +75,7 @@ function followMove(view: StoreView, move: Operation): Progress<NodeDrain> {
 }
 
 /** Cancels the current move, unless it has begun to switch over. */
-export function cancelMove({ view, data, now }: Turn<NodeDrain>): ObjectWrite[] {
+export function cancelMove({ view, data, now }: Round<NodeDrain>): ObjectWrite[] {
   const move = view.of(OPERATIONS).get(data.moveId);
   return move ? abortOperation(move, "it was cancelled", now) : [];
 }

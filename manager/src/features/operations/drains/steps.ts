@@ -10,7 +10,7 @@ import { taskName } from "../../../diagnostics/causes/format.ts";
 import { serviceVerdicts } from "../../../diagnostics/status/verdicts.ts";
 import { forgetDispensableVolumesOn } from "../../../state/locations/mod.ts";
 import { isDown, isDrained, isReady, occupiesNode } from "../../../state/store/mod.ts";
-import type { ProcedureType, Progress, StepIo, Turn } from "../../base/procedures/procedure.ts";
+import type { ProcedureType, Progress, Round, StepIo } from "../../base/procedures/procedure.ts";
 import { cancelMove, dataOn, moveVolumes } from "./data.ts";
 
 /** Upper limit on the wait for an external load balancer. */
@@ -38,35 +38,35 @@ export const DRAIN: ProcedureType<"drain"> = {
     {
       name: "promote",
       applies: ({ request }) => request.retire && request.successorId !== "",
-      perform: (turn, io) => changeRole(turn, io, turn.data.request.successorId, "manager"),
+      perform: (round, io) => changeRole(round, io, round.data.request.successorId, "manager"),
     },
     {
       name: "demote",
       applies: retires,
-      perform: (turn, io) => changeRole(turn, io, turn.data.request.nodeId, "worker"),
+      perform: (round, io) => changeRole(round, io, round.data.request.nodeId, "worker"),
     },
     { name: "remove", applies: retires, irreversible: true, advance: remove },
   ],
-  cleanUp: (turn) => [
-    ...cancelMove(turn),
-    ...(turn.data.paused ? [NODE_PAUSES.remove(turn.data.request.nodeId)] : []),
+  cleanUp: (round) => [
+    ...cancelMove(round),
+    ...(round.data.paused ? [NODE_PAUSES.remove(round.data.request.nodeId)] : []),
   ],
 };
 
-function nodeOf({ view, procedure, data }: Turn<NodeDrain>): Node {
+function nodeOf({ view, procedure, data }: Round<NodeDrain>): Node {
   const node = view.node(data.request.nodeId);
   if (!node) throw new CreelError("no_such_node", { id: procedure.subject });
   return node;
 }
 
-const reactivated = ({ procedure }: Turn<NodeDrain>): Progress<NodeDrain> => ({
+const reactivated = ({ procedure }: Round<NodeDrain>): Progress<NodeDrain> => ({
   failure: `${procedure.subject} was made available again`,
 });
 
 /** Marks the node as not ready for external load balancers, and waits for them to notice. */
-function drainTraffic(turn: Turn<NodeDrain>): Progress<NodeDrain> {
-  const { view, procedure, data, now } = turn;
-  const node = nodeOf(turn);
+function drainTraffic(round: Round<NodeDrain>): Progress<NodeDrain> {
+  const { view, procedure, data, now } = round;
+  const node = nodeOf(round);
   if (data.request.balancerWait === 0) return {};
   const waiting = "waiting for the load balancer";
   if (!data.paused)
@@ -79,17 +79,17 @@ function drainTraffic(turn: Turn<NodeDrain>): Progress<NodeDrain> {
       ],
       data: { paused: true },
     };
-  if (!isDrained(node) && !view.of(NODE_PAUSES).get(node.id)) return reactivated(turn);
+  if (!isDrained(node) && !view.of(NODE_PAUSES).get(node.id)) return reactivated(round);
   return now < procedure.stepSince + data.request.balancerWait ? { waiting } : {};
 }
 
-function drain(turn: Turn<NodeDrain>): Progress<NodeDrain> {
-  const { procedure, data } = turn;
-  const node = nodeOf(turn);
+function drain(round: Round<NodeDrain>): Progress<NodeDrain> {
+  const { procedure, data } = round;
+  const node = nodeOf(round);
   const notes = retires(data) ? [`Moving the tasks off ${procedure.subject}`] : [];
   const baseline =
     retires(data) && data.baseline.length === 0
-      ? verdictsOf(turn).map(({ ID, Ready, State }) => ({
+      ? verdictsOf(round).map(({ ID, Ready, State }) => ({
           id: ID,
           ready: Ready,
           converged: State === "converged",
@@ -106,15 +106,15 @@ function drain(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   return { notes, data: { baseline }, actions: [{ kind: { $case: "putNode", value } }] };
 }
 
-function verdictsOf({ view, now }: Turn<NodeDrain>, serviceIds: string[] = []): ServiceVerdict[] {
+function verdictsOf({ view, now }: Round<NodeDrain>, serviceIds: string[] = []): ServiceVerdict[] {
   return serviceVerdicts(view, { serviceIds, stack: "" }, now).filter(({ Kind }) => Kind === "service");
 }
 
 /** Waits until the node has no task; for a retirement, also until the services have recovered. */
-function awaitTasks(turn: Turn<NodeDrain>): Progress<NodeDrain> {
-  const { procedure, data, now } = turn;
-  if (!isDrained(nodeOf(turn))) return reactivated(turn);
-  const problem = tasksLeft(turn) ?? degradedService(turn);
+function awaitTasks(round: Round<NodeDrain>): Progress<NodeDrain> {
+  const { procedure, data, now } = round;
+  if (!isDrained(nodeOf(round))) return reactivated(round);
+  const problem = tasksLeft(round) ?? degradedService(round);
   if (problem === undefined) return {};
   const notes = retires(data) ? [] : [`Waiting for the tasks on ${procedure.subject} to move or stop`];
   if (now <= procedure.stepSince + data.request.timeout) return { waiting: problem, notes };
@@ -122,25 +122,25 @@ function awaitTasks(turn: Turn<NodeDrain>): Progress<NodeDrain> {
   return { failure: `${procedure.subject} is drained, ${outcome} ${problem}` };
 }
 
-function tasksLeft(turn: Turn<NodeDrain>): string | undefined {
-  const node = nodeOf(turn);
-  const tasks = isDown(node) ? [] : turn.view.recordsOnNode(node.id).filter(occupiesNode);
+function tasksLeft(round: Round<NodeDrain>): string | undefined {
+  const node = nodeOf(round);
+  const tasks = isDown(node) ? [] : round.view.recordsOnNode(node.id).filter(occupiesNode);
   if (tasks.length === 0) return undefined;
   const verdicts = verdictsOf(
-    turn,
+    round,
     tasks.map(({ serviceId }) => serviceId),
   );
   const blockedService = verdicts.find(({ MissingMembers }) => MissingMembers?.NodeIDs.includes(node.id));
-  const names = tasks.map((task) => taskName(turn.view, task)).sort();
+  const names = tasks.map((task) => taskName(round.view, task)).sort();
   const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : "";
   return blockedService
     ? `it has a member of ${blockedService.Name}, and ${blockedService.MissingMembers?.Text}: see creel why service ${blockedService.Name}`
     : `tasks still run there (${names.slice(0, MAX_NAMED).join(", ")}${more}): see creel node ps ${hostnameOf(node)}`;
 }
 
-function degradedService(turn: Turn<NodeDrain>): string | undefined {
-  for (const was of turn.data.baseline)
-    for (const { Name, State, Ready, Desired } of verdictsOf(turn, [was.id])) {
+function degradedService(round: Round<NodeDrain>): string | undefined {
+  for (const was of round.data.baseline)
+    for (const { Name, State, Ready, Desired } of verdictsOf(round, [was.id])) {
       const advice = `see creel why service ${Name}`;
       if (Ready < Math.min(was.ready, Desired))
         return `${Name} has ${Ready} of its ${was.ready} tasks: ${advice}`;
@@ -151,14 +151,14 @@ function degradedService(turn: Turn<NodeDrain>): string | undefined {
 
 /** Changes the role through the ordinary request, which protects the quorum, and waits for Raft membership to follow. */
 async function changeRole(
-  turn: Turn<NodeDrain>,
+  round: Round<NodeDrain>,
   { control, raft }: StepIo,
   id: string,
   name: "manager" | "worker",
 ): Promise<Progress<NodeDrain>> {
-  const { view, procedure, data, now } = turn;
+  const { view, procedure, data, now } = round;
   const [node, retiring] = [view.node(id), view.node(data.request.nodeId)];
-  if (retiring && !isDrained(retiring)) return reactivated(turn);
+  if (retiring && !isDrained(retiring)) return reactivated(round);
   if (!node) return name === "worker" ? {} : { failure: "its successor was removed from the cluster" };
   const role = name === "manager" ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER;
   const votes = raft.status().voters.includes(node.manager?.raftId ?? 0);
@@ -179,11 +179,11 @@ async function changeRole(
 }
 
 /** The node leaves only when nothing of the cluster depends on it. */
-function remove(turn: Turn<NodeDrain>): Progress<NodeDrain> {
-  const { view, procedure, data } = turn;
+function remove(round: Round<NodeDrain>): Progress<NodeDrain> {
+  const { view, procedure, data } = round;
   const node = view.node(data.request.nodeId);
   if (!node) return {};
-  if (!isDrained(node)) return reactivated(turn);
+  if (!isDrained(node)) return reactivated(round);
   const left = dataOn(view, node);
   const [volume] = left.volumes;
   const problem =

@@ -6,7 +6,7 @@ import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import type { StepIo } from "../../../base/procedures/procedure.ts";
 import { surveyNodes } from "../nodes.ts";
 import { replicasIn } from "../plan/draft.ts";
-import { type MigrationProgress, type MigrationTurn, runInDocker, settleAllOrThrow } from "./work.ts";
+import { type MigrationProgress, type MigrationRound, runInDocker, settleAllOrThrow } from "./work.ts";
 
 type Stage = Pick<MigrationPlan, "containers" | "services">;
 
@@ -22,9 +22,9 @@ function stagesOf({ containers, services, order }: MigrationPlan): Stage[] {
 }
 
 /** The plan names containers and their volumes, so it is void if Docker has started others during the copy. */
-export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { view, procedure } = turn;
-  const { plan } = turn.data;
+export async function prepareStop(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { view, procedure } = round;
+  const { plan } = round.data;
   const nodes = view
     .nodes()
     .filter(({ id }) => plan.services.length > 0 || plan.containers.some(({ nodeId }) => nodeId === id));
@@ -37,7 +37,7 @@ export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<Migr
   await settleAllOrThrow(
     plan.containers
       .filter(({ isTask }) => isTask)
-      .map((value) => runInDocker(turn, io, value.nodeId, { $case: "hold", value })),
+      .map((value) => runInDocker(round, io, value.nodeId, { $case: "hold", value })),
   );
   return {
     data: { dockerStopped: true },
@@ -47,25 +47,25 @@ export async function prepareStop(turn: MigrationTurn, io: StepIo): Promise<Migr
 }
 
 /** Services stop before those that they depend on. */
-export async function stopDocker(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { plan } = turn.data;
+export async function stopDocker(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { plan } = round.data;
   for (const { containers, services } of stagesOf(plan).reverse()) {
     await settleAllOrThrow(
-      services.map((value) => runInDocker(turn, io, plan.swarmManagerId, { $case: "stopService", value })),
+      services.map((value) => runInDocker(round, io, plan.swarmManagerId, { $case: "stopService", value })),
     );
     await settleAllOrThrow(
-      containers.map((value) => runInDocker(turn, io, value.nodeId, { $case: "stop", value })),
+      containers.map((value) => runInDocker(round, io, value.nodeId, { $case: "stop", value })),
     );
   }
   return {};
 }
 
 /** Starts Docker's containers in dependency order. A container that fails to start does not block the others. */
-export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { plan } = turn.data;
+export async function startDocker(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { plan } = round.data;
   const errors: string[] = [];
   const start = (name: string, nodeId: string, kind: DockerStep["kind"]): Promise<unknown> =>
-    runInDocker(turn, io, nodeId, kind).catch((error: unknown) =>
+    runInDocker(round, io, nodeId, kind).catch((error: unknown) =>
       errors.push(`${name}: ${messageOf(error)}`),
     );
   for (const { containers, services } of stagesOf(plan)) {
@@ -80,7 +80,7 @@ export async function startDocker(turn: MigrationTurn, io: StepIo): Promise<Migr
   await Promise.all(started.map((value) => start(value.name, value.nodeId, { $case: "confirm", value })));
   for (const value of plan.services)
     await start(value.service, plan.swarmManagerId, { $case: "awaitService", value });
-  const writes = [DOCKER_ORIGINS.put({ id: turn.procedure.subject, meta: undefined, plan, returned: true })];
+  const writes = [DOCKER_ORIGINS.put({ id: round.procedure.subject, meta: undefined, plan, returned: true })];
   const runs = started.length > 0 || plan.services.some(({ replicas }) => replicas !== 0);
   if (errors.length === 0)
     return { writes, notes: [`Docker's containers are ${runs ? "running again" : "stopped, as before"}`] };

@@ -17,8 +17,8 @@ export function layerStep(
   return {
     name: `layers-${action}`,
     applies: (data) => applies(data) && containersOf(data).length > 0,
-    async perform(turn, io) {
-      const { data, procedure } = turn;
+    async perform(round, io) {
+      const { data, procedure } = round;
       const images = plansOf(data).flatMap((plan) => plan.images);
       const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
       const outcome = {
@@ -29,7 +29,7 @@ export function layerStep(
       const work = containersOf(data).map((container) => {
         const image = images.find(({ id }) => id === container.layer?.imageId)?.digest ?? "";
         const value = { action, container, image, suffix, ...outcome };
-        return runInDocker(turn, io, container.nodeId, { $case: "layer", value });
+        return runInDocker(round, io, container.nodeId, { $case: "layer", value });
       });
       try {
         return { warnings: (await settleAllOrThrow(work)).flatMap(({ warnings }) => warnings) };

@@ -2,17 +2,17 @@
 
 import { type MigratedSite, SiteSearch } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { StepIo } from "../../../base/procedures/procedure.ts";
-import { type MigrationProgress, type MigrationTurn, runInDocker } from "./work.ts";
+import { type MigrationProgress, type MigrationRound, runInDocker } from "./work.ts";
 
 /** An application may take minutes to start. A proxy learns of a ready task within seconds. */
 const TIMEOUT_MS = { starting: 180_000, refused: 30_000 };
 
 /** Waits for the sites to respond as before, and fails on timeout. */
-export async function checkSites(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { data, procedure, now } = turn;
+export async function checkSites(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { data, procedure, now } = round;
   const broken: MigratedSite[] = [];
   for (const [nodeId, known] of Map.groupBy(data.plan.sites, (site) => site.nodeId)) {
-    const { sites } = await runInDocker(turn, io, nodeId, {
+    const { sites } = await runInDocker(round, io, nodeId, {
       $case: "probeSites",
       value: SiteSearch.fromPartial({ known }),
     });

@@ -30,21 +30,21 @@ import { nodeName } from "../../../../state/task-texts.ts";
 import type { StepIo } from "../../../base/procedures/procedure.ts";
 import { serviceRemoval } from "../../stacks/round.ts";
 import { certificateWrites, servedCertificates } from "../certificates.ts";
-import { stackTurns } from "./group.ts";
-import { type MigrationProgress, type MigrationTurn, plansOf, runInDocker } from "./work.ts";
+import { stackRounds } from "./group.ts";
+import { type MigrationProgress, type MigrationRound, plansOf, runInDocker } from "./work.ts";
 
 const PORTS_FREE_MS = 30_000;
 
-const servicesOf = (turn: MigrationTurn): Service[] =>
-  stackTurns(turn).flatMap(({ view, procedure }) => view.servicesOfStack(procedure.subject));
+const servicesOf = (round: MigrationRound): Service[] =>
+  stackRounds(round).flatMap(({ view, procedure }) => view.servicesOfStack(procedure.subject));
 
 /** Imports one image per call. */
-export async function importImages(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { plan } = turn.data;
+export async function importImages(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { plan } = round.data;
   const [value, following] = plan.images.filter((each) => each.digest === "");
   if (!value) return {};
-  if (turn.procedure.message === "") return { waiting: `copying image ${value.name}` };
-  const { digest } = await runInDocker(turn, io, value.nodeId, { $case: "importImage", value });
+  if (round.procedure.message === "") return { waiting: `copying image ${value.name}` };
+  const { digest } = await runInDocker(round, io, value.nodeId, { $case: "importImage", value });
   return {
     data: { plan: { ...plan, images: plan.images.with(plan.images.indexOf(value), { ...value, digest }) } },
     notes: [`Copied image ${value.name}`],
@@ -53,7 +53,7 @@ export async function importImages(turn: MigrationTurn, io: StepIo): Promise<Mig
 }
 
 /** Gives the queued deployment the digests of the imported images. */
-export function pinImages({ view, data }: MigrationTurn): MigrationProgress {
+export function pinImages({ view, data }: MigrationRound): MigrationProgress {
   const deployment = view.of(DEPLOYMENTS).get(data.deploymentId);
   if (!deployment) return {};
   const content = structuredClone(contentOf(view, deployment.content));
@@ -71,14 +71,14 @@ export function pinImages({ view, data }: MigrationTurn): MigrationProgress {
 }
 
 /** Imports the certificates of the reverse proxy that Creel's routes replace. */
-export async function importCertificates(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { view, now, data } = turn;
+export async function importCertificates(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { view, now, data } = round;
   const found = await servedCertificates(io.peers, view, data.plan.certificates, now);
   return { writes: certificateWrites(found, view) };
 }
 
 /** Pins each replica to the node with its data, and waits until the nodes report Docker's ports as free. */
-export function recordDataLocations({ view, procedure, data, now }: MigrationTurn): MigrationProgress {
+export function recordDataLocations({ view, procedure, data, now }: MigrationRound): MigrationProgress {
   const { plan, deploymentId } = data;
   const actions = [...Map.groupBy(plan.volumes, ({ name }) => name)].flatMap(([name, volumes]) => {
     const copies = volumes.flatMap(({ nodeId, users }) => {
@@ -121,11 +121,11 @@ export function recordDataLocations({ view, procedure, data, now }: MigrationTur
 }
 
 /** Whether any task has been reachable from outside its stack, and so may have accepted writes. */
-export function hasServed(turn: MigrationTurn): boolean {
-  const { view, data } = turn;
+export function hasServed(round: MigrationRound): boolean {
+  const { view, data } = round;
   return (
     data.hasWrites ||
-    servicesOf(turn).some(({ id, spec }) => {
+    servicesOf(round).some(({ id, spec }) => {
       const ports = spec.endpoint?.ports ?? [];
       // Direct traffic bypasses the load balancer, so it can arrive before the task is ready.
       const isDirect =
@@ -140,24 +140,24 @@ export function hasServed(turn: MigrationTurn): boolean {
 }
 
 /** Waits for the deployments, which are held until the migration reaches this step. */
-export function awaitDeployment(turn: MigrationTurn): MigrationProgress {
-  const isDone = stackTurns(turn).every(
+export function awaitDeployment(round: MigrationRound): MigrationProgress {
+  const isDone = stackRounds(round).every(
     ({ view, data }) => view.of(DEPLOYMENTS).get(data.deploymentId)?.state === "completed",
   );
-  return { data: { hasWrites: hasServed(turn) }, ...(!isDone && { waiting: "deploying" }) };
+  return { data: { hasWrites: hasServed(round) }, ...(!isDone && { waiting: "deploying" }) };
 }
 
 /** Removes the services, and waits until their tasks have ended. That includes nodes that are down, whose tasks may still write. */
-export function stopStacks(turn: MigrationTurn): MigrationProgress {
-  const { view, data } = turn;
-  const open = stackTurns(turn)
+export function stopStacks(round: MigrationRound): MigrationProgress {
+  const { view, data } = round;
+  const open = stackRounds(round)
     .flatMap(({ procedure }) => deploymentsOf(view, procedure.subject))
     .filter((each) => !hasEnded(each));
-  const ids = servicesOf(turn).map(({ id }) => id);
+  const ids = servicesOf(round).map(({ id }) => id);
   if (open.length + ids.length > 0)
     return {
       waiting: "stopping Creel's tasks",
-      data: { hasWrites: hasServed(turn), serviceIds: [...new Set([...data.serviceIds, ...ids])] },
+      data: { hasWrites: hasServed(round), serviceIds: [...new Set([...data.serviceIds, ...ids])] },
       writes: open.map(({ id }) => DEPLOYMENTS.remove(id)),
       // Remove services only after their ids are stored, so that their tasks can still be found.
       actions: ids.filter((id) => data.serviceIds.includes(id)).map(serviceRemoval),
@@ -175,7 +175,7 @@ export function stopStacks(turn: MigrationTurn): MigrationProgress {
 }
 
 /** Redeploys the stack on Creel after a failed migration back to Docker. */
-export async function redeploy({ view, procedure }: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+export async function redeploy({ view, procedure }: MigrationRound, io: StepIo): Promise<MigrationProgress> {
   const stack = procedure.subject;
   const last = deploymentsOf(view, stack).findLast(({ state }) => state === "completed");
   if (!last) return {};
@@ -185,8 +185,8 @@ export async function redeploy({ view, procedure }: MigrationTurn, io: StepIo): 
 }
 
 /** Removes the stack's networks, secrets and history. */
-export async function removeStackObjects(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const value = RemoveStack.fromPartial({ stack: turn.procedure.subject });
+export async function removeStackObjects(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const value = RemoveStack.fromPartial({ stack: round.procedure.subject });
   await io.control({ kind: { $case: "removeStack", value } });
   return {};
 }

@@ -5,7 +5,7 @@ import type { Migration } from "@creel/shared/gen/cluster/v1/docker.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { ProcedureStep, ProcedureType } from "../../../base/procedures/procedure.ts";
 import { prepareStop, startDocker, stopDocker } from "./containers.ts";
-import { advanceEach, dependenciesFirst, dependentsFirst, performEach, stackTurns } from "./group.ts";
+import { advanceEach, dependenciesFirst, dependentsFirst, performEach, stackRounds } from "./group.ts";
 import { layerStep } from "./layers.ts";
 import { checkSites } from "./sites.ts";
 import {
@@ -20,7 +20,7 @@ import {
   stopStacks,
 } from "./stack.ts";
 import { catchUp, copyVolumes, installVolumes, lastPass, removeScratch } from "./volumes.ts";
-import { type MigrationProgress, type MigrationTurn, withPlans } from "./work.ts";
+import { type MigrationProgress, type MigrationRound, withPlans } from "./work.ts";
 
 type MigrationStep = ProcedureStep<Migration>;
 
@@ -76,37 +76,40 @@ export const MIGRATION: ProcedureType<"migration"> = {
     }),
     { name: "end", advance: ({ data: { failure } }) => (failure ? { failure } : {}) },
   ],
-  onCancel: (turn) => afterFailure(turn, "it was cancelled"),
+  onCancel: (round) => afterFailure(round, "it was cancelled"),
 };
 
 /** The step applies in one direction, and its failure changes the direction instead of ending the procedure. */
 function forDirection(direction: Migration["direction"], step: MigrationStep): MigrationStep {
   const applies = (data: Migration): boolean =>
     data.direction === direction && (step.applies?.(data) ?? true);
-  const handleFailure = (turn: MigrationTurn, { failure, ...rest }: MigrationProgress): MigrationProgress =>
-    failure === undefined ? rest : { ...rest, ...afterFailure(turn, failure) };
+  const handleFailure = (
+    round: MigrationRound,
+    { failure, ...rest }: MigrationProgress,
+  ): MigrationProgress => (failure === undefined ? rest : { ...rest, ...afterFailure(round, failure) });
   if ("advance" in step)
     return {
       ...step,
       applies,
-      advance: (turn, checks) => handleFailure(turn, deploymentFailure(turn) ?? step.advance(turn, checks)),
+      advance: (round, checks) =>
+        handleFailure(round, deploymentFailure(round) ?? step.advance(round, checks)),
     };
   return {
     ...step,
     applies,
-    async perform(turn, io) {
+    async perform(round, io) {
       const progress =
-        deploymentFailure(turn) ??
-        (await step.perform(turn, io).catch((error: unknown) => ({ failure: messageOf(error) })));
+        deploymentFailure(round) ??
+        (await step.perform(round, io).catch((error: unknown) => ({ failure: messageOf(error) })));
       io.signal.throwIfAborted();
-      return handleFailure(turn, progress);
+      return handleFailure(round, progress);
     },
   };
 }
 
-function deploymentFailure(turn: MigrationTurn): MigrationProgress | undefined {
-  if (turn.data.direction !== "forward") return undefined;
-  for (const { view, data, procedure } of stackTurns(turn)) {
+function deploymentFailure(round: MigrationRound): MigrationProgress | undefined {
+  if (round.data.direction !== "forward") return undefined;
+  for (const { view, data, procedure } of stackRounds(round)) {
     const deployment = view.of(DEPLOYMENTS).get(data.deploymentId);
     if (!deployment) return { failure: `stack ${procedure.subject} was removed` };
     if (deployment.state === "failed") return { failure: deployment.error };
@@ -115,7 +118,7 @@ function deploymentFailure(turn: MigrationTurn): MigrationProgress | undefined {
 }
 
 /** Whether a different image may have converted the data to a format that Docker's images cannot read. */
-function mayHaveConverted({ data: { plan }, procedure }: MigrationTurn, served: boolean): boolean {
+function mayHaveConverted({ data: { plan }, procedure }: MigrationRound, served: boolean): boolean {
   const isUpgrade = Object.entries(plan.source.services).some(
     ([name, key]) =>
       !plan.source.imported.includes(name) && plan.containers.some(({ service }) => service === key),
@@ -123,8 +126,8 @@ function mayHaveConverted({ data: { plan }, procedure }: MigrationTurn, served: 
   return isUpgrade && (served || (["deploy", "sites"].includes(procedure.step) && plan.folders.length > 0));
 }
 
-function afterFailure(turn: MigrationTurn, cause: string): MigrationProgress {
-  const { data, procedure } = turn;
+function afterFailure(round: MigrationRound, cause: string): MigrationProgress {
+  const { data, procedure } = round;
   const failure = [data.failure, cause].filter(Boolean).join("\n");
   if (data.direction !== "forward") {
     const isInDocker = ["start-docker", "remove", "sites-back"].includes(procedure.step);
@@ -134,8 +137,8 @@ function afterFailure(turn: MigrationTurn, cause: string): MigrationProgress {
       : ["Creel has the current data, and Docker's containers stay stopped. creel up deploys the stack"];
     return { data: { direction: "abandoned", failure, redeploys }, warnings };
   }
-  const served = hasServed(turn);
-  if (stackTurns(turn).some((each) => mayHaveConverted(each, served)))
+  const served = hasServed(round);
+  if (stackRounds(round).some((each) => mayHaveConverted(each, served)))
     return {
       data: { direction: "abandoned", failure },
       warnings: [

@@ -8,7 +8,7 @@ import type { StepIo } from "../../../base/procedures/procedure.ts";
 import { repeatPasses, replacedAt } from "../../../data/volume-operations/move-and-restore.ts";
 import {
   type MigrationProgress,
-  type MigrationTurn,
+  type MigrationRound,
   plansOf,
   runInDocker,
   runOnNode,
@@ -22,33 +22,33 @@ const targetOf = ({ direction }: Migration, { name, path }: MigratedVolume): str
 const isSame = (a: MigratedVolume, b: MigratedVolume): boolean => a.nodeId === b.nodeId && a.name === b.name;
 
 /** The volumes of all migrating stacks, without duplicates. */
-function volumesOf({ data }: MigrationTurn): MigratedVolume[] {
+function volumesOf({ data }: MigrationRound): MigratedVolume[] {
   const all = plansOf(data).flatMap((plan) => plan.volumes);
   return all.filter((volume) => all.find((each) => isSame(each, volume)) === volume);
 }
 
-function withVolumes({ data }: MigrationTurn, copied: MigratedVolume[]): MigrationProgress {
+function withVolumes({ data }: MigrationRound, copied: MigratedVolume[]): MigrationProgress {
   const current = (volume: MigratedVolume): MigratedVolume =>
     copied.find((each) => isSame(each, volume)) ?? volume;
   return { data: withPlans(data, (plan) => ({ ...plan, volumes: plan.volumes.map(current) })) };
 }
 
 async function copyPass(
-  turn: MigrationTurn,
+  round: MigrationRound,
   io: StepIo,
   volume: MigratedVolume,
   index: number,
   last: boolean,
 ): Promise<MigratedVolume> {
   const { name, path, nodeId, copiedAt: changedSince } = volume;
-  const { direction } = turn.data;
+  const { direction } = round.data;
   const ends =
     direction === "forward"
       ? { from: path, to: name, labels: volume.labels }
       : { from: name, to: path, labels: {} };
   const value = { ...ends, changedSince, last };
   const { copiedAt } = await runInDocker(
-    turn,
+    round,
     io,
     nodeId,
     { $case: "copy", value },
@@ -58,46 +58,46 @@ async function copyPass(
 }
 
 /** Runs the first pass, for one volume per call. */
-export async function copyVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const volumes = volumesOf(turn);
+export async function copyVolumes(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const volumes = volumesOf(round);
   const [next, following] = volumes.filter(({ copiedAt }) => copiedAt === 0);
   if (!next) return {};
-  if (turn.procedure.message === "") return { waiting: `copying volume ${next.name}` };
+  if (round.procedure.message === "") return { waiting: `copying volume ${next.name}` };
   return {
-    ...withVolumes(turn, [await copyPass(turn, io, next, volumes.indexOf(next), false)]),
+    ...withVolumes(round, [await copyPass(round, io, next, volumes.indexOf(next), false)]),
     notes: [
-      `Copied volume ${next.name} on ${nodeName(turn.view, next.nodeId)}${turn.data.direction === "back" ? " to Docker" : ""}`,
+      `Copied volume ${next.name} on ${nodeName(round.view, next.nodeId)}${round.data.direction === "back" ? " to Docker" : ""}`,
     ],
     ...(following && { waiting: `copying volume ${following.name}` }),
   };
 }
 
 /** Further passes, until little is left. */
-export async function catchUp(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  let volumes = volumesOf(turn);
+export async function catchUp(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  let volumes = volumesOf(round);
   await repeatPasses(io.clock, async () => {
-    volumes = await settleAllOrThrow(volumes.map((volume, i) => copyPass(turn, io, volume, i, false)));
+    volumes = await settleAllOrThrow(volumes.map((volume, i) => copyPass(round, io, volume, i, false)));
   });
-  return withVolumes(turn, volumes);
+  return withVolumes(round, volumes);
 }
 
 /** Fails if anything still writes to a volume. */
-export async function lastPass(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+export async function lastPass(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
   return withVolumes(
-    turn,
-    await settleAllOrThrow(volumesOf(turn).map((volume, i) => copyPass(turn, io, volume, i, true))),
+    round,
+    await settleAllOrThrow(volumesOf(round).map((volume, i) => copyPass(round, io, volume, i, true))),
   );
 }
 
 /** Swaps the copies into place, and retains the previous content. */
-export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
-  const { data, procedure, view } = turn;
+export async function installVolumes(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
+  const { data, procedure, view } = round;
   const suffix = replacedAt(procedure.meta?.createdAt ?? 0);
   const notes = await settleAllOrThrow(
-    volumesOf(turn).map(async (volume, i) => {
+    volumesOf(round).map(async (volume, i) => {
       const value = { volumes: [targetOf(data, volume)], suffix, labels: {}, take: {} };
       const lane = laneOf(data.direction, i);
-      const { message } = await runOnNode(turn, io, volume.nodeId, { $case: "install", value }, lane);
+      const { message } = await runOnNode(round, io, volume.nodeId, { $case: "install", value }, lane);
       return message
         ? [`The former content of ${volume.name} is kept in ${message} on ${nodeName(view, volume.nodeId)}`]
         : [];
@@ -107,18 +107,18 @@ export async function installVolumes(turn: MigrationTurn, io: StepIo): Promise<M
 }
 
 /** Removes the scratch copies. */
-export async function removeScratch(turn: MigrationTurn, io: StepIo): Promise<MigrationProgress> {
+export async function removeScratch(round: MigrationRound, io: StepIo): Promise<MigrationProgress> {
   const warnings = new Set<string>();
   const remove = async ({ nodeId }: MigratedVolume, index: number): Promise<void> => {
     try {
       for (const lane of [laneOf("forward", index), laneOf("back", index)])
-        await runOnNode(turn, io, nodeId, { $case: "tidy", value: { uninstall: [] } }, lane);
+        await runOnNode(round, io, nodeId, { $case: "tidy", value: { uninstall: [] } }, lane);
     } catch (error) {
       warnings.add(
-        `${nodeName(turn.view, nodeId)} may have kept a scratch volume (${messageOf(error)}): see creel volume ls there`,
+        `${nodeName(round.view, nodeId)} may have kept a scratch volume (${messageOf(error)}): see creel volume ls there`,
       );
     }
   };
-  await Promise.all(volumesOf(turn).map(remove));
+  await Promise.all(volumesOf(round).map(remove));
   return { warnings: [...warnings] };
 }

@@ -7,13 +7,13 @@ import {
   type MigrationPlan,
 } from "@creel/shared/gen/cluster/v1/docker.ts";
 import type { Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import type { Progress, StepIo, Turn } from "../../../base/procedures/procedure.ts";
+import type { Progress, Round, StepIo } from "../../../base/procedures/procedure.ts";
 import { runVolumeStep } from "../../../volume-inventory/steps.ts";
 
 /** Long enough to outlast a restart of creeld or dockerd. */
 const RETRIES = { forMs: 60_000, pauseMs: 500 };
 
-export type MigrationTurn = Turn<Migration>;
+export type MigrationRound = Round<Migration>;
 export type MigrationProgress = Progress<Migration>;
 
 /** The plans of all migrating stacks. */
@@ -33,7 +33,7 @@ export function withPlans(
 
 /** Runs a step on a node, retrying transient errors. Steps in the same `lane` share scratch volumes and never overlap. */
 export async function runOnNode(
-  { view, procedure }: MigrationTurn,
+  { view, procedure }: MigrationRound,
   { peers, signal, clock }: StepIo,
   nodeId: string,
   kind: Step["kind"],
@@ -55,13 +55,13 @@ export async function runOnNode(
 
 /** Like {@link runOnNode}, for a step that uses the node's dockerd. */
 export async function runInDocker(
-  turn: MigrationTurn,
+  round: MigrationRound,
   io: StepIo,
   nodeId: string,
   kind: DockerStep["kind"],
   lane?: string,
 ): Promise<DockerResult> {
-  const { docker } = await runOnNode(turn, io, nodeId, { $case: "docker", value: { kind } }, lane);
+  const { docker } = await runOnNode(round, io, nodeId, { $case: "docker", value: { kind } }, lane);
   return docker ?? DockerResult.fromPartial({});
 }
 

@@ -18,7 +18,7 @@ const hasWorkLeft = (each: Deployment): boolean =>
 /** Executes each stack's deployments, one at a time. */
 export function deployments({ isDryRun, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
-  const turns = (view: StoreView, context: LoopContext): Round[] => {
+  const rounds = (view: StoreView, context: LoopContext): Round[] => {
     const { now, newId } = context;
     leadsSince ??= now;
     const common = {
@@ -44,7 +44,7 @@ export function deployments({ isDryRun, checks }: LoopOptions): Loop {
       wakeAt: Infinity,
     }));
   };
-  return workflowLoop({ turns, stepsOf, cancel, onError: failOnRejection, record }, checks);
+  return workflowLoop({ rounds, stepsOf, cancel, onError: failOnRejection, record }, checks);
 }
 
 function record(round: Round): LoopResult {
