@@ -191,9 +191,9 @@ describe("bulk streams", () => {
   });
 
   it("fail an export at a file that shrinks", async () => {
-    await runWithTree("shrinking");
+    await cli.ok("run", "-d", "--name", "shrinking", "--network", "none", "busybox", "sleep", "1000");
     // The export stalls in this file, which is the first of the root directory.
-    await cli.ok("exec", "shrinking", "mv", "/tree/large", "/.a");
+    await cli.ok("cp", join(dir, "large"), "shrinking:/.a");
     const exported = await stall("shrinking/export");
     await cli.ok("exec", "shrinking", "sh", "-c", ": > /.a");
     assertCutOff(await exported());
