@@ -40,6 +40,8 @@ describe("on a machine with systemd", () => {
 
   before("makes a disk of this checkout", async function () {
     if (process.arch !== "x64") this.skip();
+    // The first run compiles two test suites, and may wait for another stage's cargo.
+    this.timeout(3_600_000);
     directory = mkdtempSync(join(tmpdir(), "creel-vm-"));
     checkout = join(directory, "checkout.ext4");
     await checkoutDisk(checkout, selection);
