@@ -49,7 +49,7 @@ export function down(command: Command, bind: Bind): void {
     .addOption(
       new Option(
         "--all-volumes",
-        "like --volumes, including kept copies, those of mounted paths and those that the stack no longer declares",
+        "like --volumes, including those of mounted paths, those that the stack no longer declares, and kept copies of the same names",
       ).implies({ volumes: true }),
     )
     .option("--force", "do not ask before removing volumes; this accepts no loss")
