@@ -52,7 +52,7 @@ type Report = Pick<StackService, "ignored" | "droppedIsolation">;
 
 /** The warnings of release 0.7.0, whose clients and records have nothing else. */
 const WARNINGS = [
-  /\bservices\.\S+\.(?<key>network_mode) is ignored/,
+  /(?<!\S)services\.\S+\.(?<key>network_mode) is ignored/,
   /(?:^|\.)(?<key>runtime|cgroup_parent)(?: (?<value>\S+))? is ignored/,
   /^network (?<network>\S+): the option (?<key>[^\s=]+)=(?<value>\S+) has no effect/,
 ];
