@@ -13,7 +13,7 @@ const MEMORY = "1280M";
 /** The machine is killed after this time. In reverse order, some fixtures are set up more than once. */
 export const TIMEOUT_MS =
   process.env.CREEL_TEST_LONG || process.env.CREEL_TEST_REVERSE ? 5_400_000 : 1_500_000;
-/** The start timeout for services and disks. systemd's default of 90 s is too short while other tests use the CPU. */
+/** The start timeout for services; root.ts has that for the disk. systemd's default of 90 s is too short while other tests use the CPU. */
 const START_TIMEOUT = "systemd.default_timeout_start_sec=600";
 
 /** The result of one check. */

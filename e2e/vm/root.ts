@@ -22,7 +22,7 @@ const RESULTS = "/dev/ttyS1";
 const FILES: Record<string, string> = {
   "etc/hostname": "vm\n",
   "etc/hosts": "127.0.0.1 localhost\n127.0.1.1 vm\n",
-  "etc/fstab": `LABEL=creel-root / ext4 rw 0 1\nLABEL=creel-checkout ${CHECKOUT_AT} ext4 ro 0 0\n`,
+  "etc/fstab": `LABEL=creel-root / ext4 rw 0 1\nLABEL=creel-checkout ${CHECKOUT_AT} ext4 ro,x-systemd.device-timeout=10min 0 0\n`,
   "etc/systemd/network/20-wired.network":
     "[Match]\nName=en* eth*\n[Network]\nDHCP=ipv4\nLinkLocalAddressing=no\n",
   "etc/systemd/system/creel-check.service": `[Unit]
