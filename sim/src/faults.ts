@@ -34,6 +34,21 @@ export class Faults {
     for (const fault of [...this.#active]) this.#end(fault);
   }
 
+  /**
+   * A node that has moved while all managers that it knows were replaced cannot find the cluster, nor can the cluster find it.
+   * For this case alone, the manual has the operator name a manager.
+   */
+  reconnectLostNodes(): void {
+    const [view, managers] = [this.#world.view(), this.#world.managers()];
+    for (const machine of this.#world.machines) {
+      const node = view?.node(machine.id);
+      if (!node || !managers[0] || nodeAddress(node) === machine.addr) continue;
+      if (managers.some(({ addr }) => machine.knowsManager(addr))) continue;
+      this.#world.trace.log("user", `on ${machine.name}: node set-address --manager ${managers[0].addr}`);
+      machine.nameManager(managers[0].addr);
+    }
+  }
+
   /** Makes the machine unavailable for `ms`, with a random kind of fault. */
   strike(machine: Machine, ms: number): void {
     const others = this.#world.machines.filter((other) => other !== machine).map(({ name }) => name);

@@ -198,6 +198,17 @@ export class Machine {
     this.#managers = this.#managers.map((addr) => this.#followed(addr));
   }
 
+  knowsManager(addr: string): boolean {
+    return this.#managers.includes(addr);
+  }
+
+  /** What `node set-address --manager` does. */
+  nameManager(addr: string): void {
+    this.#managers = [addr, ...this.#managers];
+    this.kill();
+    this.start();
+  }
+
   /** Returns a new, powered-off machine with a copy of this worker's membership and volumes. */
   clone(number: number): Machine {
     const copy = new Machine(number, this.#env);

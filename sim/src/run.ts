@@ -106,8 +106,10 @@ async function runCommandsAndFaults(
     let waited = 0;
     waited < CONVERGENCE_TIMEOUT_MS && !hasConverged() && world.failure === undefined;
     waited += CHECK_INTERVAL_MS
-  )
+  ) {
+    faults.reconnectLostNodes();
     await world.advance(CHECK_INTERVAL_MS);
+  }
   if (reason !== undefined) world.fail(`not converged after ${CONVERGENCE_TIMEOUT_MS / 1000} s: ${reason}`);
   const view = world.view();
   if (view) acknowledged.compare(view);
