@@ -7,7 +7,7 @@ import { steadyTraffic } from "../../src/clients/steady-traffic.ts";
 import { ids, nodesBy, note, runningTasks, seconds, timed } from "../../src/faults/faults.ts";
 import { useLab } from "../../src/lab/fixture.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
-import { until } from "../../src/wait.ts";
+import { eventually, until } from "../../src/wait.ts";
 
 const NODES = Number(process.env.CREEL_TEST_NODES ?? 50);
 const REPLICAS = 4 * NODES;
@@ -81,9 +81,6 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
 
   it(`replaces the tasks of ${LOST} lost nodes, and says that exactly these are down`, async () => {
     const { lab } = fixture;
-    // the nodes share a few cores, so their probes of each other can time out in the update; the warning then stays for 30 s
-    const isWell = async () => (await status()).Problems.length === 0;
-    note(`well after ${seconds(await timed(() => until("no problems", isWell, CALM_LIMIT_MS, POLL_MS)))}`);
     const lost = lab.nodes.slice(-LOST).map(({ name }) => name);
     const nodes = await nodesBy(lab, "node1");
     const lostIds = lost.map((name) => nodes.get(name)?.ID);
@@ -92,15 +89,19 @@ describe(`a cluster of ${NODES} nodes with ${REPLICAS} replicas`, function () {
     await Promise.all(lost.map((name) => lab.kill(name)));
     note(`replaced after ${seconds(await timed(() => until("new tasks", isReplaced, LIMIT_MS, POLL_MS)))}`);
 
-    const { Nodes, Tasks, Problems } = await status();
-    assert.deepEqual(Nodes, { Well: NODES - LOST, Total: NODES });
-    assert.equal(Tasks.Well, NODES - LOST + REPLICAS);
-    const problems = Problems.filter(({ CausedBy }) => CausedBy === undefined);
-    assert.deepEqual(
-      problems.map(({ Kind, Subject }) => `${Kind} ${Subject.Name}`).sort(),
-      lost.map((name) => `node-down ${name}`).sort(),
-      JSON.stringify(Problems, undefined, 2),
-    );
+    // The nodes share a few cores, so an engine can miss its probes while tasks start. That warning stays for 30 s.
+    const namesLostNodes = async () => {
+      const { Nodes, Tasks, Problems } = await status();
+      assert.deepEqual(Nodes, { Well: NODES - LOST, Total: NODES });
+      assert.equal(Tasks.Well, NODES - LOST + REPLICAS);
+      const problems = Problems.filter(({ CausedBy }) => CausedBy === undefined);
+      assert.deepEqual(
+        problems.map(({ Kind, Subject }) => `${Kind} ${Subject.Name}`).sort(),
+        lost.map((name) => `node-down ${name}`).sort(),
+        JSON.stringify(Problems, undefined, 2),
+      );
+    };
+    await eventually("the status", namesLostNodes, CALM_LIMIT_MS, POLL_MS);
     await creel(lab).fails("status");
     for (const { address } of lab.nodes.slice(0, -LOST)) await requestWhoami(address, PORT, 20_000);
   });
