@@ -119,7 +119,12 @@ function simulations(tier: Tier): Stage[] {
   const [commands, releases, failovers, snapshots, histories] =
     tier === "long" ? ["200", "100", "100", "500", "500"] : ["6", "3", "40", "12", "12"];
   return [
-    { name: "simulation", area: "sim", rest: true, command: node("sim/src/main.ts", "--seeds", commands) },
+    {
+      name: "simulation of commands",
+      area: "sim",
+      rest: true,
+      command: node("sim/src/main.ts", "--seeds", commands),
+    },
     {
       name: "simulation of releases",
       area: "sim",
