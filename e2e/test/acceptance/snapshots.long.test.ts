@@ -206,7 +206,8 @@ describe("a database that shrinks by itself", function () {
         `redis-cli del big; redis-cli set round ${round}; redis-cli bgrewriteaof; while [ $(du -sk /data | cut -f1) -gt 500 ]; do sleep 1; done; echo done`,
       );
       await refreshed();
-      await until("one kept copy", async () => (await keptCopies(lab)).length === 1, WAIT_MS);
+      const isBounded = async () => [1, 2].includes((await keptCopies(lab)).length);
+      await until("only the latest and the largest copy", isBounded, WAIT_MS);
     }
     assert.deepEqual(await reported(lab, "standby-stale"), []);
     await project.ok("failover", "promote", "redis_db");

@@ -117,15 +117,16 @@ describe("kept standby copies", () => {
   function withSizes(reason: KeptCopy["reason"], sizes: number[]): Cluster {
     const cluster = new Cluster();
     for (const [time, bytes] of sizes.entries()) {
-      const shrink = reason === "emptied" ? { name: "data", bytes } : undefined;
+      const shrink = reason !== "newer" ? { name: "data", bytes } : undefined;
       cluster.keep(`c${time}`, { reason, time, shrink, standby: { id: `c${time}` } });
     }
     return cluster;
   }
 
-  it("from before empty starts are reduced to the largest and the latest", async () => {
-    assert.deepEqual(await withSizes("emptied", [5, 90, 7, 3]).after(0), ["c0", "c2"]);
-  });
+  for (const reason of ["emptied", "shrunk"] as const)
+    it(`of ${reason} data are reduced to the largest and the latest`, async () => {
+      assert.deepEqual(await withSizes(reason, [5, 90, 7, 3]).after(0), ["c0", "c2"]);
+    });
 
   it("with writes that the data lacks are never removed", async () => {
     assert.deepEqual(await withSizes("newer", [5, 90, 7, 3]).after(400), []);

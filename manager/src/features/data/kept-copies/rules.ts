@@ -6,8 +6,8 @@
 // | dropped           | is a volume that its service or stack has dropped    | never                                             |
 // | later             | has a live volume's name, and was created after it   | never                                             |
 // | forgotten         | was used by a task, but the managers have no record  | never                                             |
-// | shrunk            | is the standby copy from before a large shrink       | once the same data has half of that size again    |
-// | emptied           | is that from before a task started on an empty place | if a later and a larger one have the same reason  |
+// | shrunk            | is the standby copy from before a large shrink       | if a later and a larger one have the same reason  |
+// | emptied           | is that from before a task started on an empty place | likewise                                          |
 // | unrelated         | is the standby copy of data that was swapped by hand | likewise                                          |
 // | newer, abandoned  | is a standby copy with writes that the data may lack | never                                             |
 import { type Millis, maxOf } from "@creel/shared";
@@ -36,10 +36,10 @@ export function hasShrunkSince(view: StoreView, { originals, time }: KeptCopy): 
   );
 }
 
-/** Bounds the space of data that is emptied or swapped routinely: only the largest and the latest such copy stay. */
+/** Bounds the space of data that shrinks or is swapped routinely: only the largest and the latest such copy stay. */
 export function isSurplus(view: StoreView, copy: KeptCopy): boolean {
   const { reason, originals, standby } = copy;
-  if (reason !== "emptied" && reason !== "unrelated") return false;
+  if (!["shrunk", "emptied", "unrelated"].includes(reason)) return false;
   const alike = keptCopiesOf(view, originals[0] ?? "").filter(
     (each) =>
       each.reason === reason &&

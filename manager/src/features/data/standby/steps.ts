@@ -148,8 +148,8 @@ interface Received {
 }
 
 /**
- * Marks the generations from before a shrink as obsolete if the same data has grown again. An earlier backup, or a database that
- * was initialized on the empty volume, may be as large but lacks their writes.
+ * Ends the warning about a shrink if the same data has grown again, as a compacted log does. An earlier backup, or a database that
+ * was initialized on the empty volume, does not count. The copy stays: size does not show that the data has its writes.
  */
 function regrown(
   view: StoreView,
@@ -160,13 +160,14 @@ function regrown(
   return view.list(KEPT_COPIES).flatMap((kept) => {
     const { reason, shrink, standby } = kept;
     const index = sources.findIndex(({ name }) => name === shrink?.name);
-    if (reason !== "shrunk" || !shrink || !standby || index < 0 || kept.isObsolete) return [];
+    if (reason !== "shrunk" || !shrink || !standby || index < 0 || kept.isObsolete || kept.isAccepted)
+      return [];
     if (!isOnlyInstance(shrink.name) && standby.sourceNodeId !== sourceNodeId) return [];
     if (offers[index]?.startedEmpty) return KEPT_COPIES.put({ ...kept, reason: "emptied" });
     const hasRegrown = (sizes[shrink.name] ?? 0) >= SHRINK.regrown * shrink.bytes;
     const descends = standby.sources.every(
       ({ name, lineage }) => !lineage || relationTo(lineages.get(name), lineage) === "descends",
     );
-    return hasRegrown && descends ? KEPT_COPIES.put({ ...kept, isObsolete: true }) : [];
+    return hasRegrown && descends ? KEPT_COPIES.put({ ...kept, isAccepted: true }) : [];
   });
 }
