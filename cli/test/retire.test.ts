@@ -32,6 +32,32 @@ describe("retiring a node", () => {
     assert.equal((await planRetirement(context, "c")).successor?.ID, "e");
   });
 
+  it("names the node's kept copies, and refuses while one needs a choice", async () => {
+    const node = (ID: string) => ({
+      ID,
+      Version: { Index: 1 },
+      Description: { Hostname: ID },
+      Status: { State: "ready" },
+      Spec: { Role: "worker", Availability: "active", Labels: {} },
+    });
+    const answers: Record<string, unknown> = {
+      "GET /nodes": [node("a"), node("b"), node("c")],
+      "GET /nodes/:id": node("b"),
+      "GET /info": { Swarm: { NodeID: "a" } },
+      "POST /creel/plan": { Services: [] },
+      "GET /creel/kept-copies": [
+        { ID: "k1", NodeID: "b", Of: ["db"], NeedsChoice: false },
+        { ID: "k2", NodeID: "c", Of: ["db"], NeedsChoice: true },
+      ],
+    };
+    const context = contextWith((route) => answers[route] ?? []);
+    assert.deepEqual((await planRetirement(context, "b")).notes, [
+      "These kept copies stay on the machine, where Creel cannot restore them: k1 of db.",
+    ]);
+    answers["GET /nodes/:id"] = node("c");
+    await assert.rejects(planRetirement(context, "c"), /c cannot be retired: it has the kept copy k2 of db/);
+  });
+
   it("plans again if the node's version has changed meanwhile", async () => {
     let version = 1;
     const node = (ID: string) => ({

@@ -47,7 +47,7 @@ describe("kept copies:", () => {
   });
 
   for (const startedEmpty of [false, true])
-    it(`the copy from before a shrink ${startedEmpty ? "stays if a task starts empty and fills the volume" : "expires once the data has regrown"}`, async () => {
+    it(`the copy from before a shrink ${startedEmpty ? "asks for a choice if a task starts empty and fills the volume" : "stays without a warning once the data has regrown"}`, async () => {
       const reasons = async () => (await listed()).map(({ Reason }) => Reason);
       await world.advance(180_000);
       if (!startedEmpty) workload.checker.giveUp(workload.live);
@@ -64,7 +64,10 @@ describe("kept copies:", () => {
       await world.advance(15_000);
       steps.observe = observe;
       await world.advance(180_000);
-      assert.deepEqual(await reasons(), startedEmpty ? ["emptied"] : []);
+      assert.deepEqual(
+        (await listed()).map(({ Reason, NeedsChoice }) => [Reason, NeedsChoice]),
+        [startedEmpty ? ["emptied", true] : ["shrunk", false]],
+      );
     });
 
   it("a manager that returns from a snapshot keeps the volume of a service that it has forgotten", async () => {

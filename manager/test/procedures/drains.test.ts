@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DrainNode } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { PathKind, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { write } from "@creel/shared/kind";
 import { NODE_PAUSES } from "@creel/shared/kinds/routes";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import type { RequestChecks } from "../../src/control/proposal.ts";
 import { procedureLoop } from "../../src/features/base/procedures/workflow.ts";
 import { DRAIN } from "../../src/features/operations/drains/steps.ts";
@@ -80,6 +82,30 @@ describe("a drain", () => {
       () => start({ retire: true, successorId }),
       /cannot be retired: .* its data is in \/srv\/db .* --reset-path \.\/db/,
     );
+  });
+
+  describe("of a retiring node with a kept copy", () => {
+    function retireWith(fields: object): string {
+      const copy = {
+        id: "k1",
+        nodeId,
+        originals: ["data"],
+        reason: "emptied" as const,
+        standby: {},
+        ...fields,
+      };
+      cluster.apply(write([KEPT_COPIES.put(KeptCopy.fromPartial(copy))]));
+      return start({ retire: true, successorId: cluster.view.nodes().find(({ id }) => id !== nodeId)?.id });
+    }
+
+    it("is refused while the copy may be the data that the operator wants", () => {
+      assert.throws(() => retireWith({}), /cannot be retired: .*kept copy k1 of data.*kept --remove k1/);
+    });
+
+    for (const fields of [{ isAccepted: true }, { isObsolete: true }, { nodeId: "another" }])
+      it(`begins if the copy has ${JSON.stringify(fields)}`, () => {
+        assert.equal(procedureOf(cluster, retireWith(fields)).state, "running");
+      });
   });
 
   it("begins no step that a feature holds", () => {

@@ -1,4 +1,5 @@
 // The data that keeps a node from being retired. The leader enforces these rules, and the client applies them to its plan.
+import type { KeptCopy } from "../api/cluster-volumes.ts";
 import { isWithin } from "../data/data-files.ts";
 
 /** A data directory in a stack's record. */
@@ -25,6 +26,7 @@ export interface NodeData {
   /** The volumes that a retirement moves. */
   volumes: string[];
   directories: NodeDirectory[];
+  keptCopies: KeptCopy[];
 }
 
 /** The recorded path that pins a mount of `source` to the node: one that a task uses there, or that no other node has. */
@@ -46,9 +48,18 @@ export function describeDrainImpact({ service, path, pinnedBy }: NodeDirectory, 
 }
 
 /** Describes the data that a retirement would leave behind, if any. */
-export function immovableData({ hostname, isReady, volumes, directories }: NodeData): string | undefined {
+export function immovableData(data: NodeData): string | undefined {
+  const { hostname, isReady, volumes, directories, keptCopies } = data;
   if (volumes.length > 0 && !isReady)
     return `it is not ready, and has the data of ${volumes.join(", ")}: start it, or restore the data elsewhere with creel backup restore`;
   const pinned = directories.find(({ pinnedBy }) => pinnedBy);
-  return pinned && describeDrainImpact(pinned, hostname);
+  if (pinned) return describeDrainImpact(pinned, hostname);
+  const copy = keptCopies.find(({ NeedsChoice }) => NeedsChoice);
+  if (!copy) return undefined;
+  const remove = isReady ? `creel volume kept --remove ${copy.ID}` : `creel node rm ${hostname}`;
+  return `it has the kept copy ${describeCopy(copy)}, with writes that the live data may lack: see creel volume kept, and restore it, or give it up with ${remove}`;
+}
+
+export function describeCopy({ ID, Of }: KeptCopy): string {
+  return `${ID} of ${Of.join(" and ")}`;
 }

@@ -2,7 +2,7 @@ import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
 import { retryOutOfSequence } from "@creel/shared/backoff";
 import { invalid } from "@creel/shared/errors";
-import { describeDrainImpact, immovableData } from "@creel/shared/retirement";
+import { describeCopy, describeDrainImpact, immovableData } from "@creel/shared/retirement";
 import type { Context } from "../../context.ts";
 import { nodeReadinessProblem, sshTargetOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
@@ -45,11 +45,15 @@ export async function planRetirement(context: Context, given: string): Promise<R
   const { moving, staying } = await volumesOn(context, node.ID);
   const directories = await dataDirectoriesOn(context.client, node.ID);
   const volumes = moving.map(({ Name }) => Name);
+  const keptCopies = (await context.client.call("GET /creel/kept-copies")).filter(
+    ({ NodeID }) => NodeID === node.ID,
+  );
   const blocker = immovableData({
     hostname: name,
     isReady: node.Status.State === "ready",
     volumes,
     directories,
+    keptCopies,
   });
   if (blocker) throw invalid(`${name} cannot be retired: ${blocker}`);
   const taskLines = await planTasks(context, node, moving);
@@ -69,6 +73,11 @@ export async function planRetirement(context: Context, given: string): Promise<R
     ...(staying.length > 0
       ? [
           `These volumes are specific to the machine and are not moved: ${staying.map(({ Name }) => Name).join(", ")}.`,
+        ]
+      : []),
+    ...(keptCopies.length > 0
+      ? [
+          `These kept copies stay on the machine, where Creel cannot restore them: ${keptCopies.map(describeCopy).join(", ")}.`,
         ]
       : []),
     ...(node.Spec.Role === "manager" && !successor && managers.length === 2

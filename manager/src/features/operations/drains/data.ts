@@ -12,6 +12,7 @@ import { type NodeData, type NodeDirectory, pinningPath } from "@creel/shared/re
 import { isActive, operationsIn, replacementText, replacesData } from "../../../state/locations/mod.ts";
 import { isAwaited, isLive, isPerNode, isReady, type StoreView, stackOf } from "../../../state/store/mod.ts";
 import type { Progress, Round } from "../../base/procedures/procedure.ts";
+import { describeKeptCopy, keptCopiesIn } from "../../data/kept-copies/report.ts";
 import { allRecordedInstances, isPerNodeInstance } from "../../volume-inventory/instances.ts";
 import { abortOperation, assignOperationIds, moveOf } from "../../volume-inventory/operations.ts";
 
@@ -42,6 +43,9 @@ export function dataOn(view: StoreView, node: Node): NodeData {
     isReady: isReady(node),
     volumes: movableVolumes(view, node.id),
     directories: view.services().flatMap((service) => pinnedDirectories(view, service, node.id)),
+    keptCopies: keptCopiesIn(view).flatMap((copy) =>
+      copy.nodeId === node.id ? describeKeptCopy(view, copy) : [],
+    ),
   };
 }
 
