@@ -77,7 +77,8 @@ export class Presence {
       if (!afterOutage) continue;
       this.#unconfirmed.add(node.id);
       const status = this.#status(node.id, NodeState.NODE_STATE_UNKNOWN, "the cluster had no leader");
-      this.write(node.id, status).catch((error) =>
+      // The previous leader may not have decided yet which tasks of a returning node go on.
+      this.write(node.id, { ...status, survivors: node.status?.survivors }).catch((error) =>
         this.#options.logger.warn(
           { node: node.id, error: messageOf(error) },
           "could not mark the node as unknown",

@@ -42,6 +42,22 @@ describe("dispatcher/presence", () => {
     assert.equal(sim.view.node("a")?.status?.survivors, undefined);
   });
 
+  it("keeps the surviving tasks of a returning node through an outage of the managers", async () => {
+    const { sim, clock, disk, presence } = leading();
+    disk.resolve();
+    clock.advance(3_000);
+    const running = sim.view.recordsOnNode("a").map(({ id }) => id);
+    await presence.register("a", "10.0.0.1", Hello.fromPartial({ tasks: { running } }));
+    presence.stop();
+    presence.start(sim.view, true);
+    await disk.promise;
+    assert.equal(running.length, 1);
+    assert.partialDeepStrictEqual(sim.view.node("a")?.status, {
+      message: "the cluster had no leader",
+      survivors: { taskIds: running },
+    });
+  });
+
   it("marks a node ready that timed out and reconnected while its first registration was being written", async () => {
     const { sim, clock, disk, presence } = leading();
     const first = presence.register("a", "10.0.0.1", Hello.create());
