@@ -268,18 +268,14 @@ impl Controller {
     /// Undoes as much of [`Controller::attach`] as was done.
     fn detach(&mut self, endpoint: &Endpoint) -> Result<()> {
         self.close_ports(endpoint)?;
-        self.return_link(endpoint);
+        self.release_inner_link(endpoint)?;
         let links = match self.networks.get_mut(&endpoint.network_id) {
             Some(network) => network.devices.bridge(&mut self.links).1,
             None => &mut self.links,
         };
         links.delete(&veth_name(endpoint))?;
         let network = self.networks.get(&endpoint.network_id);
-        let macvlan = network.is_some_and(|n| n.record.spec.macvlan().is_some());
         if let Some(sandbox) = self.sandboxes.get_mut(&endpoint.sandbox) {
-            if macvlan {
-                sandbox.links.delete(&endpoint.ifname)?;
-            }
             sandbox
                 .record
                 .endpoints
@@ -297,6 +293,18 @@ impl Controller {
             self.flush_endpoint_connections(endpoint);
         }
         Ok(())
+    }
+
+    /// Takes an interface without a host end out of its sandbox. The kernel destroys a namespace some time after its last use, and a
+    /// macvlan interface in it would keep its hardware address from the next container until then.
+    pub(crate) fn release_inner_link(&mut self, endpoint: &Endpoint) -> Result<()> {
+        self.return_link(endpoint);
+        let network = self.networks.get(&endpoint.network_id);
+        let is_macvlan = network.is_some_and(|n| n.record.spec.macvlan().is_some());
+        match self.sandboxes.get_mut(&endpoint.sandbox) {
+            Some(sandbox) if is_macvlan => sandbox.links.delete(&endpoint.ifname),
+            _ => Ok(()),
+        }
     }
 
     /// Closes an endpoint's published ports and releases them.

@@ -99,7 +99,7 @@ impl Controller {
         }
         for endpoint in &endpoints {
             self.close_ports(endpoint)?;
-            self.return_link(endpoint);
+            self.release_inner_link(endpoint)?;
         }
         let mut on_host = Vec::new();
         for (network, links) in links_by_network {

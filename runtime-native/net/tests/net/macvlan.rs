@@ -4,12 +4,8 @@ use crate::common::*;
 use creel_net::link::Links;
 use creel_net::{MacvlanMode, MacvlanSpec};
 
-#[test]
-fn containers_are_reachable_on_the_parent_network() {
-    let world = World::new();
-    let outside = world.machine(9);
-    let node = world.node(1);
-    let network = |id: &str, parent: &str| MacvlanSpec {
+fn network(id: &str, parent: &str) -> MacvlanSpec {
+    MacvlanSpec {
         network_id: id.into(),
         parent: parent.into(),
         mode: MacvlanMode::Bridge,
@@ -18,7 +14,14 @@ fn containers_are_reachable_on_the_parent_network() {
         mtu: 0,
         ipv6: None,
         no_ipv4: false,
-    };
+    }
+}
+
+#[test]
+fn containers_are_reachable_on_the_parent_network() {
+    let world = World::new();
+    let outside = world.machine(9);
+    let node = world.node(1);
     let host = node.host();
     assert!(host.create_macvlan(network("none", "missing")).is_err());
     host.create_macvlan(network("lan", "uplink")).unwrap();
@@ -54,4 +57,25 @@ fn containers_are_reachable_on_the_parent_network() {
     host.purge().unwrap();
     let links = Links::open(&node.netns).unwrap().list().unwrap();
     assert_eq!(links.len(), 2, "{links:?}");
+}
+
+#[test]
+fn an_address_is_free_before_the_kernel_has_destroyed_its_namespace() {
+    let world = World::new();
+    let node = world.node(1);
+    let host = node.host();
+    host.create_macvlan(network("lan", "uplink")).unwrap();
+    let connect = |id: &str| {
+        let netns = node.sandbox(id);
+        host.connect(endpoint(id, "lan", "", machine_address(50)))
+            .unwrap();
+        netns
+    };
+    let _still_open = connect("first");
+    host.delete_sandboxes(&["first".into()]).unwrap();
+    serve_tcp(&connect("second"), 80, "second");
+    assert_eq!(
+        ask(&world.machine(9), machine_address(50), 80).unwrap(),
+        "second 192.168.77.9"
+    );
 }
