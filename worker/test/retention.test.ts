@@ -50,6 +50,21 @@ describe("the retention of backups", () => {
       assert.equal(idsOf(expiredSnapshots(repository, "us", verdict)), expired);
     });
 
+  const ORIGINS: [string, (number | undefined)[], string][] = [
+    ["keeps the backups of a deleted volume beside those of a new one of its name", [1, 1, 2, 2], "2"],
+    ["resumes the retention of a volume that was restored", [1, 2, 1, 1], "0 2"],
+    ["applies to backups from before the data had a lineage", [undefined, 0, 1, 1], "0 1 2"],
+    ["applies to a volume whose disk stores no lineage", [1, 0, 0], "1"],
+  ];
+  for (const [title, origins, expired] of ORIGINS)
+    it(title, () => {
+      const all = origins.map((origin, i) =>
+        snapshot(`${i}`, "db", [BACKUP, ...(origin === undefined ? [] : [`generation=${origin}.a.${i}.5`])]),
+      );
+      const old = new Set(all.slice(0, -1).map(({ id }) => id));
+      assert.equal(idsOf(expiredSnapshots(all, "us", { old, bases: new Set(), spared: [] })), expired);
+    });
+
   it("removes only its own drafts and unconfirmed backups as unfinished", () => {
     assert.equal(idsOf(unfinishedSnapshots(repository, "us")), "unconfirmed draft");
   });

@@ -278,6 +278,27 @@ describe("backups that succeed can be relied on", function () {
     );
   });
 
+  it("a new volume does not displace the backups of a deleted one of its name [long]", async () => {
+    const backUp = async () => /backed up as (\w+)/.exec(await ok("backup", "run", "again"))?.[1] ?? "";
+    await ok("backup", "update", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0");
+    await service("again");
+    writeFileSync(fileOf("again"), "before the deletion");
+    const deleted = await backUp();
+    await removeServices(fixture.lab);
+    await until("the volume's removal", () => ok("volume", "rm", "again"));
+    await service("again");
+    await backUp();
+    const latest = await backUp();
+    await ok("backup", "prune");
+    assert.deepEqual((await ok("backup", "ls", "-q", "again")).split("\n").sort(), [deleted, latest].sort());
+    await ok("backup", "restore", "again", "--snapshot", deleted);
+    assert.equal(readFileSync(fileOf("again"), "utf8"), "before the deletion");
+    // the restored volume is the live one again, so the retention applies to it
+    const restored = await backUp();
+    await ok("backup", "prune");
+    assert.deepEqual((await ok("backup", "ls", "-q", "again")).split("\n").sort(), [latest, restored].sort());
+  });
+
   it("a volume that is suddenly nearly empty is a problem, and its large backup stays [long]", async () => {
     await service("shrunk");
     writeFileSync(fileOf("shrunk"), randomBytes(5 << 20));

@@ -1,4 +1,5 @@
 // Decides which of a cluster's snapshots a prune removes. Those of other writers always stay.
+import type { RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP, backupsAmong, CONFIRMATION, DRAFT, type ResticSnapshot, tagOf } from "./repository.ts";
 
 /** The results of the retention policy. */
@@ -25,6 +26,18 @@ export function unfinishedSnapshots(all: ResticSnapshot[], writer: string): Rest
   );
 }
 
+/**
+ * The backups of data that has been replaced by unrelated data of the same name, as after `down -v`. A series is named after its
+ * volume, so the policy alone would let the new volume's backups displace the only copies of the deleted one.
+ */
+function ofFormerVolumes(backups: RepositorySnapshot[]): Set<string> {
+  const originOf = (backup: RepositorySnapshot | undefined): number => backup?.generation?.origin ?? 0;
+  const former = [...Map.groupBy(backups, ({ series }) => series).values()].flatMap((series) =>
+    series.filter((each) => originOf(each) !== 0 && originOf(each) !== originOf(series.at(-1))),
+  );
+  return new Set(former.map(({ id }) => id));
+}
+
 /** The writer's backups that nothing retains. A consistency group is retained or removed as a whole, with its confirmation. */
 export function expiredSnapshots(
   all: ResticSnapshot[],
@@ -33,7 +46,10 @@ export function expiredSnapshots(
 ): ResticSnapshot[] {
   const backups = backupsAmong(all);
   const valid = new Set(backups.map(({ id }) => id));
-  const kept = backups.filter(({ id, series }) => !old.has(id) || spared.includes(series) || bases.has(id));
+  const former = ofFormerVolumes(backups.filter((each) => each.writer === writer));
+  const kept = backups.filter(
+    ({ id, series }) => !old.has(id) || spared.includes(series) || bases.has(id) || former.has(id),
+  );
   const needed = new Set(kept.map(({ id, moment }) => moment || id));
   return writtenBy(all, writer).filter(
     (each) =>
