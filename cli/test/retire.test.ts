@@ -11,16 +11,22 @@ function contextWith(answer: (route: string) => unknown, printed: string[] = [])
   return { client, print: (line: string) => printed.push(line) } as unknown as Context;
 }
 
+let version = 1;
+const node = (ID: string, Role = "worker", Availability = "active") => ({
+  ID,
+  Version: { Index: version },
+  Description: { Hostname: ID },
+  Status: { State: "ready" },
+  Spec: { Role, Availability, Labels: {} },
+  ...(Role === "manager" && { ManagerStatus: { Reachability: "reachable" } }),
+});
+
 describe("retiring a node", () => {
+  beforeEach(() => {
+    version = 1;
+  });
+
   it("prefers an active worker as the next manager", async () => {
-    const node = (ID: string, Role: string, Availability = "active") => ({
-      ID,
-      Version: { Index: 1 },
-      Description: { Hostname: ID },
-      Status: { State: "ready" },
-      Spec: { Role, Availability, Labels: {} },
-      ...(Role === "manager" && { ManagerStatus: { Reachability: "reachable" } }),
-    });
     const managers = ["a", "b", "c"].map((id) => node(id, "manager"));
     const answers: Record<string, unknown> = {
       "GET /nodes": [...managers, node("d", "worker", "drain"), node("e", "worker")],
@@ -32,22 +38,15 @@ describe("retiring a node", () => {
     assert.equal((await planRetirement(context, "c")).successor?.ID, "e");
   });
 
-  it("names the node's kept copies, and refuses while one needs a choice", async () => {
-    const node = (ID: string) => ({
-      ID,
-      Version: { Index: 1 },
-      Description: { Hostname: ID },
-      Status: { State: "ready" },
-      Spec: { Role: "worker", Availability: "active", Labels: {} },
-    });
+  it("names the node's kept copies, and refuses to leave one that does not expire", async () => {
     const answers: Record<string, unknown> = {
       "GET /nodes": [node("a"), node("b"), node("c")],
       "GET /nodes/:id": node("b"),
       "GET /info": { Swarm: { NodeID: "a" } },
       "POST /creel/plan": { Services: [] },
       "GET /creel/kept-copies": [
-        { ID: "k1", NodeID: "b", Of: ["db"], NeedsChoice: false },
-        { ID: "k2", NodeID: "c", Of: ["db"], NeedsChoice: true },
+        { ID: "k1", NodeID: "b", Of: ["db"], Expires: "2027-04-01T00:00:00Z" },
+        { ID: "k2", NodeID: "c", Of: ["db"] },
       ],
     };
     const context = contextWith((route) => answers[route] ?? []);
@@ -55,18 +54,11 @@ describe("retiring a node", () => {
       "These kept copies stay on the machine, where Creel cannot restore them: k1 of db.",
     ]);
     answers["GET /nodes/:id"] = node("c");
-    await assert.rejects(planRetirement(context, "c"), /c cannot be retired: it has the kept copy k2 of db/);
+    await assert.rejects(planRetirement(context, "c"), /c cannot be retired: its kept copies .*\(k2 of db\)/);
+    assert.match((await planRetirement(context, "c", true)).notes.join(), /stay on the machine.*k2 of db/);
   });
 
   it("plans again if the node's version has changed meanwhile", async () => {
-    let version = 1;
-    const node = (ID: string) => ({
-      ID,
-      Version: { Index: version },
-      Description: { Hostname: ID },
-      Status: { State: "ready" },
-      Spec: { Role: "worker", Availability: "active", Labels: {} },
-    });
     const context = contextWith((route) => {
       if (route === "POST /creel/plan" && version++ === 1)
         throw new DaemonError(500, "rpc error: code = Unknown desc = update out of sequence");

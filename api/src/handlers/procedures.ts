@@ -96,7 +96,8 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
   );
 
   rest.add("POST /creel/nodes/:id/drain", "admin:node", async ({ params, body }) => {
-    const { MoveVolumes, Wait, Retire, Successor, BalancerWait, DnsWait, Timeout } = readDrain(body ?? {});
+    const { MoveVolumes, Wait, Retire, Successor, LeaveKeptCopies, BalancerWait, DnsWait, Timeout } =
+      readDrain(body ?? {});
     const view = await currentView();
     const nodeNamed = (name: string) => findNode(view, name, cluster.local().id);
     const node = nodeNamed(params.id);
@@ -105,6 +106,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
     const value = {
       nodeId: node.id,
       retire: Retire ?? false,
+      leaveKeptCopies: LeaveKeptCopies || undefined,
       moveVolumes: MoveVolumes ?? false,
       wait: Wait ?? false,
       balancerWait: waitMs > 0 && (await hasBalancer(node)) ? waitMs : 0,

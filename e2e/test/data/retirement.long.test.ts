@@ -12,15 +12,17 @@ describe("the nodes of a service with a standby copy", function () {
   this.timeout(900_000);
   const fixture = useLab({ nodes: 3, managers: 1 });
 
-  it("are retired only once the copy from before a wipe is given up", async () => {
+  it("are retired only once their kept copies are given up", async () => {
     const { lab } = fixture;
     const cli = creel(lab);
     takeOffline(lab);
     await loadEverywhere(lab, [await busyboxImage()]);
-    const db = { ...SLEEPER, volumes: ["data:/data"], deploy: { labels: { "creel.standby": "10s" } } };
-    const project = new Project(lab, "shop").write({
-      "compose.yaml": JSON.stringify({ services: { db }, volumes: { data: {} } }),
-    });
+    const composeFile = (mounts: Record<string, string>): string => {
+      const volumes = Object.entries(mounts).map((mount) => mount.join(":"));
+      const db = { ...SLEEPER, volumes, deploy: { labels: { "creel.standby": "10s" } } };
+      return JSON.stringify({ services: { db }, volumes: { data: {}, old: {} } });
+    };
+    const project = new Project(lab, "shop").write({ "compose.yaml": composeFile({ data: "/data" }) });
     async function sh(script: string): Promise<string> {
       const output = await until(script, () => project.sh("db", script));
       await standbyRefreshed(lab, "node1", "shop_data");
@@ -35,12 +37,25 @@ describe("the nodes of a service with a standby copy", function () {
     await cli.ok("node", "update", "--availability=active", "node1");
 
     const { stderr } = await cli.fails("node", "retire", "--yes", copy.Node);
-    assert.match(stderr, new RegExp(`cannot be retired: it has the kept copy ${copy.ID} of shop_data`));
+    assert.match(stderr, new RegExp(`cannot be retired: its kept copies .*${copy.ID} of shop_data`));
 
     await cli.ok("volume", "kept", "--remove", copy.ID);
     await cli.ok("node", "retire", "--yes", copy.Node);
     assert.equal(await sh("cat /data/table"), "after");
-    await cli.ok("node", "retire", "--yes", copy.Node === "node2" ? "node3" : "node2");
+
+    // a volume that the service has dropped is in no backup either
+    const last = copy.Node === "node2" ? "node3" : "node2";
+    project.write({ "compose.yaml": composeFile({ data: "/data", old: "/old" }) });
+    await project.ok("up", "--now");
+    await until("the second volume", () => project.sh("db", "echo only here | tee /old/file"));
+    project.write({ "compose.yaml": composeFile({ data: "/data" }) });
+    await project.ok("up", "--now", "--force");
+    await until("its record", async () => (await keptCopies(lab)).some(({ Reason }) => Reason === "dropped"));
+    assert.match((await cli.fails("node", "retire", "--yes", last)).stderr, /its kept copies .* of shop_old/);
+    assert.match(
+      await cli.ok("node", "retire", "--yes", "--leave-kept-copies", last),
+      /stay on the machine.* of shop_old/,
+    );
     assert.equal(await until("the moved data", () => project.sh("db", "cat /data/table")), "after");
   });
 });

@@ -85,7 +85,7 @@ describe("a drain", () => {
   });
 
   describe("of a retiring node with a kept copy", () => {
-    function retireWith(fields: object): string {
+    function keep(fields: object): void {
       const copy = {
         id: "k1",
         nodeId,
@@ -95,16 +95,44 @@ describe("a drain", () => {
         ...fields,
       };
       cluster.apply(write([KEPT_COPIES.put(KeptCopy.fromPartial(copy))]));
-      return start({ retire: true, successorId: cluster.view.nodes().find(({ id }) => id !== nodeId)?.id });
     }
+    const retire = (more: Partial<DrainNode> = {}): string =>
+      start({ retire: true, successorId: cluster.view.nodes().find(({ id }) => id !== nodeId)?.id, ...more });
+    const directory = { name: "/srv/data", standby: undefined };
 
-    it("is refused while the copy may be the data that the operator wants", () => {
-      assert.throws(() => retireWith({}), /cannot be retired: .*kept copy k1 of data.*kept --remove k1/);
-    });
+    for (const fields of [
+      {},
+      { isAccepted: true },
+      ...["left", "replaced"].map((reason) => ({ reason, ...directory })),
+    ])
+      it(`is refused if the copy has ${JSON.stringify(fields)}, unless it may stay`, () => {
+        keep(fields);
+        assert.throws(retire, /cannot be retired: .*\(k1 of data\).*kept --remove.*--leave-kept-copies/);
+        assert.equal(procedureOf(cluster, retire({ leaveKeptCopies: true })).state, "running");
+      });
 
-    for (const fields of [{ isAccepted: true }, { isObsolete: true }, { nodeId: "another" }])
+    for (const fields of [{ ancestor: { number: 1 } }, { isObsolete: true }, { nodeId: "another" }])
       it(`begins if the copy has ${JSON.stringify(fields)}`, () => {
-        assert.equal(procedureOf(cluster, retireWith(fields)).state, "running");
+        keep(fields);
+        assert.equal(procedureOf(cluster, retire()).state, "running");
+      });
+
+    const MEANWHILE = [
+      ["replaced", false, /stays in the cluster: its kept copies/],
+      ["replaced", true, /^$/],
+      ["left", false, /^$/],
+    ] as const;
+    for (const [reason, leaveKeptCopies, failure] of MEANWHILE)
+      it(`decides again before the removal: ${JSON.stringify({ reason, leaveKeptCopies })}`, () => {
+        const procedure = procedureOf(cluster, retire({ leaveKeptCopies }));
+        cluster.availability(nodeId, Availability.AVAILABILITY_DRAIN);
+        keep({ reason, time: cluster.now, ...directory });
+        const round = { view: cluster.view, procedure, data: procedure.drain!, now: cluster.now };
+        const removal = DRAIN.steps.at(-1);
+        assert.ok(removal && "advance" in removal);
+        const progress = removal.advance(round, []);
+        assert.match(progress.failure ?? "", failure);
+        assert.equal(progress.actions?.[0]?.kind?.$case, progress.failure ? undefined : "removeNode");
       });
   });
 

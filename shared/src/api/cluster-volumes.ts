@@ -70,8 +70,6 @@ export interface KeptCopy {
   Size: number;
   /** It is removed then, if the live data still has all of its writes. */
   Expires?: string;
-  /** It may have writes that the live data lacks, and nobody has chosen between them. Its node cannot be retired then. */
-  NeedsChoice?: boolean;
 }
 
 /** The destination of a volume move. Nodes are given by name or id. */

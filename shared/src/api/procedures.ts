@@ -66,6 +66,8 @@ export const DrainSchema = Type.Object({
   Retire: Flag,
   /** With `Retire`: the worker that becomes a manager. */
   Successor: maybe(Type.String()),
+  /** With `Retire`: proceeds even if the node has kept copies that do not expire. */
+  LeaveKeptCopies: Flag,
   /** How long a load balancer takes to notice, if one checks the node; absent: 30 s. */
   BalancerWait: Nanos,
   /** The longest wait for the node's address to leave published DNS records and caches; absent: the TTL plus 2 minutes. */

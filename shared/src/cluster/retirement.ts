@@ -47,17 +47,20 @@ export function describeDrainImpact({ service, path, pinnedBy }: NodeDirectory, 
     : `${service} writes to ${path} on ${node}, and that data is not moved: on another node, it sees that node's files at this path`;
 }
 
-/** Describes the data that a retirement would leave behind, if any. */
-export function immovableData(data: NodeData): string | undefined {
+/**
+ * Describes the data that a retirement would leave behind, if any. A kept copy has an expiry only if the live data has all its
+ * writes, so any other may be the last copy of something.
+ */
+export function immovableData(data: NodeData, leaveKeptCopies = false): string | undefined {
   const { hostname, isReady, volumes, directories, keptCopies } = data;
   if (volumes.length > 0 && !isReady)
     return `it is not ready, and has the data of ${volumes.join(", ")}: start it, or restore the data elsewhere with creel backup restore`;
   const pinned = directories.find(({ pinnedBy }) => pinnedBy);
   if (pinned) return describeDrainImpact(pinned, hostname);
-  const copy = keptCopies.find(({ NeedsChoice }) => NeedsChoice);
-  if (!copy) return undefined;
-  const remove = isReady ? `creel volume kept --remove ${copy.ID}` : `creel node rm ${hostname}`;
-  return `it has the kept copy ${describeCopy(copy)}, with writes that the live data may lack: see creel volume kept, and restore it, or give it up with ${remove}`;
+  const lasting = keptCopies.filter(({ Expires }) => !Expires);
+  if (lasting.length === 0 || leaveKeptCopies) return undefined;
+  const remove = isReady ? "remove them with creel volume kept --remove, or " : "";
+  return `its kept copies may have data that exists nowhere else (${lasting.map(describeCopy).join(", ")}): restore what you need, then ${remove}pass --leave-kept-copies`;
 }
 
 export function describeCopy({ ID, Of }: KeptCopy): string {

@@ -30,7 +30,11 @@ export interface RetirementPlan {
 }
 
 /** Plans a node's retirement. Throws if it would leave a service unable to run, or lose data. */
-export async function planRetirement(context: Context, given: string): Promise<RetirementPlan> {
+export async function planRetirement(
+  context: Context,
+  given: string,
+  leaveKeptCopies = false,
+): Promise<RetirementPlan> {
   const nodes = await context.client.call("GET /nodes");
   // Also accept the SSH host name that the node was added with.
   const node = await findNode(context, given).catch((error: Error) => {
@@ -48,13 +52,9 @@ export async function planRetirement(context: Context, given: string): Promise<R
   const keptCopies = (await context.client.call("GET /creel/kept-copies")).filter(
     ({ NodeID }) => NodeID === node.ID,
   );
-  const blocker = immovableData({
-    hostname: name,
-    isReady: node.Status.State === "ready",
-    volumes,
-    directories,
-    keptCopies,
-  });
+  const isReady = node.Status.State === "ready";
+  const data = { hostname: name, isReady, volumes, directories, keptCopies };
+  const blocker = immovableData(data, leaveKeptCopies);
   if (blocker) throw invalid(`${name} cannot be retired: ${blocker}`);
   const taskLines = await planTasks(context, node, moving);
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");

@@ -17,7 +17,7 @@ import { planRetirement, type RetirementPlan } from "./retire-plan.ts";
 
 interface RetireOptions extends BalancerOptions, DnsWaitOptions, DryRunOptions {
   yes?: boolean;
-
+  leaveKeptCopies?: boolean;
   /** In nanoseconds. */
   timeout?: number;
 }
@@ -27,7 +27,7 @@ export function retire(command: Command, bind: Bind): void {
   dnsWaitOption(balancerOption(command))
     .argument("<node>")
     .option("-y, --yes", "do not ask for confirmation")
-
+    .option("--leave-kept-copies", "retire the node even if it has kept copies that do not expire")
     .option(
       "--timeout <duration>",
       "how long to wait for the tasks to start on other nodes (default: 5m)",
@@ -35,7 +35,7 @@ export function retire(command: Command, bind: Bind): void {
     )
     .action(
       bind(async (context: Context, name: string, o: RetireOptions) => {
-        const plan = await planRetirement(context, name);
+        const plan = await planRetirement(context, name, o.leaveKeptCopies);
         const report = {
           Node: plan.name,
           Volumes: plan.moving.map(({ Name }) => Name),
@@ -75,6 +75,7 @@ async function executeRetirement(context: Context, plan: RetirementPlan, o: Reti
   const body = {
     Retire: true,
     Successor: successor?.ID,
+    LeaveKeptCopies: o.leaveKeptCopies,
     BalancerWait: o.balancerWait,
     DnsWait: o.dnsWait,
     Timeout: o.timeout,

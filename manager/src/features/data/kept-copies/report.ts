@@ -8,7 +8,7 @@ import type { WithMeta } from "@creel/shared/kind";
 import { KEPT_COPIES } from "@creel/shared/kinds/standby";
 import { shortList } from "../../../diagnostics/causes/placement.ts";
 import { type DetectedProblem, serviceSubject } from "../../../diagnostics/causes/problem.ts";
-import { asksForChoice, isAccepted } from "../../../state/locations/mod.ts";
+import { isAccepted } from "../../../state/locations/mod.ts";
 import type { StoreView } from "../../../state/store/mod.ts";
 import { nodeName } from "../../../state/task-texts.ts";
 import { instancesNamed, servicesMounting } from "../../volume-inventory/instances.ts";
@@ -39,7 +39,6 @@ export function describeKeptCopy(view: StoreView, copy: WithMeta<KeptCopy>): Sho
     Time: timeText(time),
     Size: bytes,
     ...(expiry !== undefined && { Expires: timeText(expiry) }),
-    NeedsChoice: asksForChoice(copy) && !isAccepted(view, copy),
   };
 }
 

@@ -1,5 +1,6 @@
 // Finds the service data on a node, and moves its volumes to other nodes.
 
+import type { Millis } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeDrain } from "@creel/shared/gen/cluster/v1/procedures.ts";
@@ -36,16 +37,17 @@ function pinnedDirectories(view: StoreView, service: Service, nodeId: string): N
   });
 }
 
-/** The data of services that is on the node. */
-export function dataOn(view: StoreView, node: Node): NodeData {
+/** The data of services that is on the node, except what a retirement that began at `since` has left behind by moving it. */
+export function dataOn(view: StoreView, node: Node, since: Millis = Infinity): NodeData {
+  const copies = keptCopiesIn(view).filter(
+    ({ nodeId, reason, time }) => nodeId === node.id && !(reason === "left" && time >= since),
+  );
   return {
     hostname: hostnameOf(node),
     isReady: isReady(node),
     volumes: movableVolumes(view, node.id),
     directories: view.services().flatMap((service) => pinnedDirectories(view, service, node.id)),
-    keptCopies: keptCopiesIn(view).flatMap((copy) =>
-      copy.nodeId === node.id ? describeKeptCopy(view, copy) : [],
-    ),
+    keptCopies: copies.map((copy) => describeKeptCopy(view, copy)),
   };
 }
 

@@ -24,7 +24,7 @@ export function drainNode(request: DrainNode, { view }: RequestContext): Proposa
     ({ drain, cancelled }) => drain && !cancelled && isSame(drain.request),
   );
   if (same) return { actions: [], id: same.id, warnings: [] };
-  const blocker = request.retire && retirementBlocker(view, node, request.successorId);
+  const blocker = request.retire && retirementBlocker(view, node, request);
   if (blocker) throw conflict(`${hostnameOf(node)} cannot be retired: ${blocker}`);
   const procedure = newProcedure(view, DRAIN, {
     kind: request.retire ? "retirement" : "drain",
@@ -35,7 +35,11 @@ export function drainNode(request: DrainNode, { view }: RequestContext): Proposa
   return { actions: [write([PROCEDURES.put(procedure, ABSENT)])], id: procedure.id, warnings: [] };
 }
 
-function retirementBlocker(view: StoreView, node: Node, successorId: string): string | undefined {
+function retirementBlocker(
+  view: StoreView,
+  node: Node,
+  { successorId, leaveKeptCopies }: DrainNode,
+): string | undefined {
   const leaving = runningProcedures(view).flatMap(({ drain }) =>
     drain?.request.retire ? drain.request.nodeId : [],
   );
@@ -44,5 +48,5 @@ function retirementBlocker(view: StoreView, node: Node, successorId: string): st
   if (successorId !== "" && !hasSuccessor) return "its successor does not stay in the cluster";
   if (!hasSuccessor && !others.some(({ spec }) => spec.role === NodeRole.NODE_ROLE_MANAGER))
     return "it is the last manager, and has no successor";
-  return immovableData(dataOn(view, node));
+  return immovableData(dataOn(view, node), leaveKeptCopies);
 }

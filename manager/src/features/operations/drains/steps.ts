@@ -184,12 +184,12 @@ function remove(round: Round<NodeDrain>): Progress<NodeDrain> {
   const node = view.node(data.request.nodeId);
   if (!node) return {};
   if (!isDrained(node)) return reactivated(round);
-  const left = dataOn(view, node);
+  const left = dataOn(view, node, procedure.meta?.createdAt);
   const [volume] = left.volumes;
   const problem =
     (node.manager && "it is a manager again") ||
     (volume && `it has the data of ${volume}`) ||
-    immovableData(left);
+    immovableData(left, data.request.leaveKeptCopies);
   if (problem) return { failure: `${procedure.subject} stays in the cluster: ${problem}` };
   return {
     actions: [
