@@ -4,6 +4,7 @@ import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
 import { STACK_LABEL } from "@creel/shared/stack";
+import { keptCopyRisks } from "../../manager/src/features/data/kept-copies/report.ts";
 import { SnapshotWorkload } from "../src/snapshots/run.ts";
 import { World } from "../src/world.ts";
 
@@ -64,11 +65,30 @@ describe("kept copies:", () => {
       await world.advance(15_000);
       steps.observe = observe;
       await world.advance(180_000);
-      assert.deepEqual(
-        (await listed()).map(({ Reason, NeedsChoice }) => [Reason, NeedsChoice]),
-        [startedEmpty ? ["emptied", true] : ["shrunk", false]],
-      );
+      const warns = keptCopyRisks(leader().view()).some(({ Kind }) => Kind === "data-shrunk");
+      assert.deepEqual([await reasons(), warns], startedEmpty ? [["emptied"], true] : [["shrunk"], false]);
     });
+
+  it("the copy from before a shrink outlasts later and larger ones if an older backup was restored", async () => {
+    async function wipeAfter(ms: number): Promise<void> {
+      await world.advance(ms);
+      workload.checker.giveUp(workload.live);
+      workload.live.splice(0);
+      await world.advance(20_000);
+    }
+    await world.advance(60_000);
+    await workload.command("backup run", ({ features }) => features.backups.run("backup", ["db"]));
+    await wipeAfter(120_000);
+    const [first = assert.fail("no copy is kept")] = await listed();
+    assert.ok(
+      await workload.command("restore", ({ features }) => features.backups.restore({ Volume: "db" })),
+    );
+    workload.chooseLiveData();
+    for (const ms of [300_000, 400_000]) await wipeAfter(ms);
+    const copies = await listed();
+    assert.equal(copies.find(({ ID }) => ID === first.ID)?.Reason, "newer");
+    assert.equal(copies.filter(({ Reason }) => Reason === "shrunk").length, 1);
+  });
 
   it("a manager that returns from a snapshot keeps the volume of a service that it has forgotten", async () => {
     const [manager = assert.fail(), worker = assert.fail()] = world.machines;

@@ -10,6 +10,8 @@
 // | emptied           | is that from before a task started on an empty place | likewise                                          |
 // | unrelated         | is the standby copy of data that was swapped by hand | likewise                                          |
 // | newer, abandoned  | is a standby copy with writes that the data may lack | never                                             |
+//
+// A shrunk or emptied copy becomes a newer one when older data is restored: see standby/steps.ts.
 import { type Millis, maxOf } from "@creel/shared";
 import type { KeptCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import type { WithMeta } from "@creel/shared/kind";

@@ -136,7 +136,7 @@ export async function transferGeneration(
   const kept = shrink ? [keptStandby(before, shrink.startedEmpty ? "emptied" : "shrunk", shrink)] : [];
   return {
     change: { ...change, keptGeneration },
-    writes: [...regrown(context.view(), copy, { sizes: numbers, lineages, offers }), ...kept],
+    writes: [...reassessShrinks(context.view(), copy, { sizes: numbers, lineages, offers }), ...kept],
   };
 }
 
@@ -148,10 +148,13 @@ interface Received {
 }
 
 /**
- * Ends the warning about a shrink if the same data has grown again, as a compacted log does. An earlier backup, or a database that
- * was initialized on the empty volume, does not count. The copy stays: size does not show that the data has its writes.
+ * Updates the copies from before a shrink for what has become of the data.
+ *
+ * If it has returned to an earlier backup, such a copy has writes from after that backup, so no later shrink may displace it. If the
+ * same data has grown again, as a compacted log does, the warning ends; a database that was initialized on the empty volume does not
+ * count. The copy stays even then: size does not show that the data has its writes.
  */
-function regrown(
+function reassessShrinks(
   view: StoreView,
   { sources, sourceNodeId }: StandbyCopy,
   { sizes, lineages, offers }: Received,
@@ -160,14 +163,17 @@ function regrown(
   return view.list(KEPT_COPIES).flatMap((kept) => {
     const { reason, shrink, standby } = kept;
     const index = sources.findIndex(({ name }) => name === shrink?.name);
-    if (reason !== "shrunk" || !shrink || !standby || index < 0 || kept.isObsolete || kept.isAccepted)
-      return [];
+    if (reason === "newer" || !shrink || !standby || index < 0 || kept.isObsolete) return [];
     if (!isOnlyInstance(shrink.name) && standby.sourceNodeId !== sourceNodeId) return [];
+    const relations = standby.sources.map(({ name, lineage }) =>
+      lineage ? relationTo(lineages.get(name), lineage) : "descends",
+    );
+    if (relations.includes("older") || relations.includes("diverged"))
+      return KEPT_COPIES.put({ ...kept, reason: "newer" });
+    if (reason !== "shrunk" || kept.isAccepted) return [];
     if (offers[index]?.startedEmpty) return KEPT_COPIES.put({ ...kept, reason: "emptied" });
     const hasRegrown = (sizes[shrink.name] ?? 0) >= SHRINK.regrown * shrink.bytes;
-    const descends = standby.sources.every(
-      ({ name, lineage }) => !lineage || relationTo(lineages.get(name), lineage) === "descends",
-    );
+    const descends = relations.every((each) => each === "descends");
     return hasRegrown && descends ? KEPT_COPIES.put({ ...kept, isAccepted: true }) : [];
   });
 }
