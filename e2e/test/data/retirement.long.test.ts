@@ -49,7 +49,7 @@ describe("the nodes of a service with a standby copy", function () {
     await project.ok("up", "--now");
     await until("the second volume", () => project.sh("db", "echo only here | tee /old/file"));
     project.write({ "compose.yaml": composeFile({ data: "/data" }) });
-    await project.ok("up", "--now", "--force");
+    await project.ok("up", "--now", "--accept-loss", "data:old:none");
     await until("its record", async () => (await keptCopies(lab)).some(({ Reason }) => Reason === "dropped"));
     assert.match((await cli.fails("node", "retire", "--yes", last)).stderr, /its kept copies .* of shop_old/);
     assert.match(
