@@ -50,17 +50,20 @@ describe("the retention of backups", () => {
       assert.equal(idsOf(expiredSnapshots(repository, "us", verdict)), expired);
     });
 
-  const ORIGINS: [string, (number | undefined)[], string][] = [
-    ["keeps the backups of a deleted volume beside those of a new one of its name", [1, 1, 2, 2], "2"],
-    ["resumes the retention of a volume that was restored", [1, 2, 1, 1], "0 2"],
-    ["applies to backups from before the data had a lineage", [undefined, 0, 1, 1], "0 1 2"],
-    ["applies to a volume whose disk stores no lineage", [1, 0, 0], "1"],
+  // each backup as ORIGIN, or ORIGIN/LINE
+  const LINES: [title: string, backups: string, expired: string][] = [
+    ["keeps the last backup of a deleted volume beside those of a new one of its name", "1 1 2 2", "0 2"],
+    ["keeps the last backup from before each restore of older data", "1 1 1/5 1/5 1/7 1/7", "0 2 4"],
+    ["applies to backups from before the data had a lineage", "none 0 1 1", "0 1 2"],
+    ["applies to a volume whose disk stores no lineage", "1 0 0", "1"],
   ];
-  for (const [title, origins, expired] of ORIGINS)
+  for (const [title, backups, expired] of LINES)
     it(title, () => {
-      const all = origins.map((origin, i) =>
-        snapshot(`${i}`, "db", [BACKUP, ...(origin === undefined ? [] : [`generation=${origin}.a.${i}.5`])]),
-      );
+      const all = backups.split(" ").map((each, i) => {
+        const [origin, line] = each.split("/");
+        const tags = [BACKUP, `generation=${origin}.a.${i}.5`, ...(line ? [`line=${line}`] : [])];
+        return snapshot(`${i}`, "db", tags);
+      });
       const old = new Set(all.slice(0, -1).map(({ id }) => id));
       assert.equal(idsOf(expiredSnapshots(all, "us", { old, bases: new Set(), spared: [] })), expired);
     });

@@ -278,25 +278,36 @@ describe("backups that succeed can be relied on", function () {
     );
   });
 
-  it("a new volume does not displace the backups of a deleted one of its name [long]", async () => {
-    const backUp = async () => /backed up as (\w+)/.exec(await ok("backup", "run", "again"))?.[1] ?? "";
+  it("the last backup from before a deletion or a restore of older data does not expire [long]", async () => {
+    const backUp = async (text: string) => {
+      writeFileSync(fileOf("again"), text);
+      return /backed up as (\w+)/.exec(await ok("backup", "run", "again"))?.[1] ?? "";
+    };
+    const afterPrune = async () => {
+      await ok("backup", "prune");
+      return new Set((await ok("backup", "ls", "-q", "again")).split("\n"));
+    };
+    const recreate = async () => {
+      await removeServices(fixture.lab);
+      await until("the volume's removal", () => ok("volume", "rm", "again"));
+      await service("again");
+    };
     await ok("backup", "update", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0");
     await service("again");
-    writeFileSync(fileOf("again"), "before the deletion");
-    const deleted = await backUp();
-    await removeServices(fixture.lab);
-    await until("the volume's removal", () => ok("volume", "rm", "again"));
-    await service("again");
-    await backUp();
-    const latest = await backUp();
-    await ok("backup", "prune");
-    assert.deepEqual((await ok("backup", "ls", "-q", "again")).split("\n").sort(), [deleted, latest].sort());
+    const deleted = await backUp("before the deletion");
+    await recreate();
+    const [older, newer] = [await backUp("older"), await backUp("newer")];
+    await recreate();
+    await ok("backup", "restore", "again", "--snapshot", older);
+    const latest = await backUp("after the restore");
+    assert.deepEqual(await afterPrune(), new Set([deleted, newer, latest]));
+
+    // the data descends from the latest backup, so that one expires
+    await ok("backup", "restore", "again");
+    const next = await backUp("later");
+    assert.deepEqual(await afterPrune(), new Set([deleted, newer, next]));
     await ok("backup", "restore", "again", "--snapshot", deleted);
     assert.equal(readFileSync(fileOf("again"), "utf8"), "before the deletion");
-    // the restored volume is the live one again, so the retention applies to it
-    const restored = await backUp();
-    await ok("backup", "prune");
-    assert.deepEqual((await ok("backup", "ls", "-q", "again")).split("\n").sort(), [latest, restored].sort());
   });
 
   it("a volume that is suddenly nearly empty is a problem, and its large backup stays [long]", async () => {

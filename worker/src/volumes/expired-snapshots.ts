@@ -27,15 +27,16 @@ export function unfinishedSnapshots(all: ResticSnapshot[], writer: string): Rest
 }
 
 /**
- * The backups of data that has been replaced by unrelated data of the same name, as after `down -v`. A series is named after its
- * volume, so the policy alone would let the new volume's backups displace the only copies of the deleted one.
+ * The backups that no later one descends from: the last of a deleted volume whose name is in use again, and the last from before
+ * a restore of older data. The policy alone would let the later backups displace the only copy of their writes.
  */
-function ofFormerVolumes(backups: RepositorySnapshot[]): Set<string> {
-  const originOf = (backup: RepositorySnapshot | undefined): number => backup?.generation?.origin ?? 0;
-  const former = [...Map.groupBy(backups, ({ series }) => series).values()].flatMap((series) =>
-    series.filter((each) => originOf(each) !== 0 && originOf(each) !== originOf(series.at(-1))),
+function lastOfFormerLines(backups: RepositorySnapshot[]): Set<string> {
+  // The origin also separates backups whose record the managers have lost. Without one, nothing is known of the data's history.
+  const lineOf = ({ generation, line = 0 }: RepositorySnapshot): string => `${generation?.origin} ${line}`;
+  const last = [...Map.groupBy(backups, ({ series }) => series).values()].flatMap((series) =>
+    series.filter((each, i) => each.generation?.origin && lineOf(each) !== lineOf(series[i + 1] ?? each)),
   );
-  return new Set(former.map(({ id }) => id));
+  return new Set(last.map(({ id }) => id));
 }
 
 /** The writer's backups that nothing retains. A consistency group is retained or removed as a whole, with its confirmation. */
@@ -46,7 +47,7 @@ export function expiredSnapshots(
 ): ResticSnapshot[] {
   const backups = backupsAmong(all);
   const valid = new Set(backups.map(({ id }) => id));
-  const former = ofFormerVolumes(backups.filter((each) => each.writer === writer));
+  const former = lastOfFormerLines(backups.filter((each) => each.writer === writer));
   const kept = backups.filter(
     ({ id, series }) => !old.has(id) || spared.includes(series) || bases.has(id) || former.has(id),
   );

@@ -129,6 +129,7 @@ export function backupsAmong(all: ResticSnapshot[]): RepositorySnapshot[] {
       method: tag("method"),
       clusterId: tag("cluster"),
       ...generationIn(each),
+      ...(tag("line") !== "" && { line: Number(tag("line")) }),
       ...(tag("method") === "base" && {
         base: { chainId: tag("chain"), start: Number(tag("start")), end: Number(tag("end")) },
       }),
@@ -170,6 +171,7 @@ export async function store(
     as.volume ? `volume=${escaped(as.volume)}` : "state",
     `node=${as.hostname}`,
     `method=${as.method}`,
+    ...(as.line ? [`line=${as.line}`] : []),
     ...(as.base ? [`chain=${as.base.chainId}`, `start=${as.base.start}`, `end=${as.base.end}`] : []),
   ];
   const tags = [

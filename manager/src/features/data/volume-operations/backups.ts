@@ -1,7 +1,8 @@
 // The operations that change no volume: backup, verify, prune.
-import { CreelError, isCreelError, isNonEmpty, messageOf, type NonEmpty } from "@creel/shared";
+import { CreelError, isCreelError, isNonEmpty, type Millis, messageOf, type NonEmpty } from "@creel/shared";
 import type { LogStream } from "@creel/shared/gen/cluster/v1/continuous.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import {
   type BackUpVolume,
   BackupRecord,
@@ -9,7 +10,7 @@ import {
   RepositorySnapshot,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, LOG_STREAMS } from "@creel/shared/kinds/backups";
-import { headOf } from "@creel/shared/lineage";
+import { headOf, relationTo } from "@creel/shared/lineage";
 import { allows, placeOn, placeText } from "@creel/shared/places";
 import { isFolder } from "@creel/shared/volume-mounts";
 import {
@@ -167,6 +168,7 @@ async function createSnapshots(
       clusterId,
       writer,
       generation,
+      line: lineOf(view.of(BACKUP_RECORDS).get(series)?.last, lineage, work.context.clock.now()),
     });
     const dump = dumpOf(services, name);
     const isWhole = dump && isWholeDump(dump, services, name);
@@ -186,6 +188,16 @@ async function createSnapshots(
     snapshots,
     message: [`backed up as ${ids}, ${methods}`, ...notes, result.message].filter(Boolean).join("; "),
   };
+}
+
+/** Data that lacks writes of its last backup begins a new line, which keeps that backup from expiring. */
+function lineOf(
+  last: RepositorySnapshot | undefined,
+  lineage: Lineage | undefined,
+  now: Millis,
+): number | undefined {
+  const hasLeft = lineage && last?.generation && relationTo(lineage, last.generation) !== "descends";
+  return hasLeft ? Math.floor(now) : last?.line;
 }
 
 /** Only a receiver on the database's own node is rewound with it. It finds that out before an upload. */
