@@ -107,7 +107,7 @@ describe("a drain", () => {
     ])
       it(`is refused if the copy has ${JSON.stringify(fields)}, unless it may stay`, () => {
         keep(fields);
-        assert.throws(retire, /cannot be retired: .*\(k1 of data\).*kept --remove.*--leave-kept-copies/);
+        assert.throws(retire, /cannot be retired: .*\(k1 of data.*kept --remove.*--leave-kept-copies/);
         assert.equal(procedureOf(cluster, retire({ leaveKeptCopies: true })).state, "running");
       });
 

@@ -59,10 +59,12 @@ export function immovableData(data: NodeData, leaveKeptCopies = false): string |
   if (pinned) return describeDrainImpact(pinned, hostname);
   const lasting = keptCopies.filter(({ Expires }) => !Expires);
   if (lasting.length === 0 || leaveKeptCopies) return undefined;
-  const remove = isReady ? "remove them with creel volume kept --remove, or " : "";
-  return `its kept copies may have data that exists nowhere else (${lasting.map(describeCopy).join(", ")}): restore what you need, then ${remove}pass --leave-kept-copies`;
+  const remedy = isReady
+    ? "move a volume with creel volume move, restore a standby copy with creel backup restore --snapshot ID, remove the rest with creel volume kept --remove ID, or"
+    : "start it, or";
+  return `its kept copies may have data that exists nowhere else (${lasting.map(describeCopy).join(", ")}): ${remedy} pass --leave-kept-copies`;
 }
 
-export function describeCopy({ ID, Of }: KeptCopy): string {
-  return `${ID} of ${Of.join(" and ")}`;
+export function describeCopy({ ID, Of, Name }: KeptCopy): string {
+  return `${ID} of ${Of.join(" and ")}${Name ? ` in ${Name}` : ""}`;
 }
