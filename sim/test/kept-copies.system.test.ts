@@ -1,8 +1,9 @@
 // docs/data/kept-copies.md and snapshots.md: the data that stays through a stack's removal, and through a prune after a rewind.
 import assert from "node:assert/strict";
-import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type ControlRequest, UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { RemoveStack } from "@creel/shared/gen/cluster/v1/procedures.ts";
+import { STANDBY_COPIES } from "@creel/shared/kinds/standby";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { keptCopyRisks } from "../../manager/src/features/data/kept-copies/report.ts";
 import { SnapshotWorkload } from "../src/snapshots/run.ts";
@@ -89,6 +90,22 @@ describe("kept copies:", () => {
     assert.equal(copies.find(({ ID }) => ID === first.ID)?.Reason, "newer");
     assert.equal(copies.filter(({ Reason }) => Reason === "shrunk").length, 1);
   });
+
+  for (const isWiped of [true, false])
+    it(`a move before the next refresh ${isWiped ? "keeps the standby copy of a wiped volume" : "deletes the former standby copy"}`, async () => {
+      await world.advance(600_000);
+      const { id, meta, spec } = leader().view().serviceByName("db") ?? assert.fail();
+      const slow = { ...spec, labels: { ...spec.labels, "creel.standby": "1h" } };
+      await request({
+        $case: "updateService",
+        value: UpdateService.fromPartial({ id, version: meta?.version, spec: slow }),
+      });
+      if (isWiped) workload.checker.giveUp(workload.live.splice(0));
+      assert.ok(await workload.command("move", ({ features }) => features.backups.move("db", {})));
+      await world.advance(10_000);
+      const standbys = (await listed()).filter(({ Name }) => Name === "").map(({ Reason }) => Reason);
+      assert.deepEqual([standbys, leader().view().of(STANDBY_COPIES).size], [isWiped ? ["shrunk"] : [], 1]);
+    });
 
   it("a manager that returns from a snapshot keeps the volume of a service that it has forgotten", async () => {
     const [manager = assert.fail(), worker = assert.fail()] = world.machines;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { findShrunk, type SourceChange } from "../src/volumes/standby/shrink.ts";
+import { findShrink, type SourceChange } from "../src/volumes/standby/shrink.ts";
 
 const database = { before: 60e6, after: 60e6 };
-const CASES: [string, SourceChange[], number][] = [
+const CASES: [string, Omit<SourceChange, "name">[], number][] = [
   ["a database that has lost half of its rows", [{ ...database, after: 30e6 }], -1],
   ["a database that is nearly empty", [{ ...database, after: 1e6 }], 0],
   ["a database that was initialized again", [{ ...database, after: 40e6, startedEmpty: true }], 0],
@@ -15,5 +15,8 @@ const CASES: [string, SourceChange[], number][] = [
 describe("the refresh of a standby copy", () => {
   for (const [title, sources, index] of CASES)
     it(`${index < 0 ? "drops" : "keeps"} the generation before ${title}`, () =>
-      assert.equal(findShrunk(sources), index));
+      assert.equal(
+        Number(findShrink(sources.map((each, i) => ({ ...each, name: `${i}` })))?.name ?? -1),
+        index,
+      ));
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync, globSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel } from "../../src/clients/cli.ts";
 import { Project } from "../../src/clients/project.ts";
@@ -9,6 +10,7 @@ import { Shop } from "../../src/database/continuous.ts";
 import { standbyRefreshed } from "../../src/database/failover-writer.ts";
 import { officialImage } from "../../src/database/official-image.ts";
 import { nodeState } from "../../src/faults/faults.ts";
+import { keptCopies } from "../../src/faults/snapshots.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images/images.ts";
 import { takeOffline } from "../../src/lab/offline.ts";
 import { startLab } from "../../src/lab/temporary-lab.ts";
@@ -134,6 +136,33 @@ describe("a standby copy", function () {
       (await volumes()).find((each) => each.Name.startsWith("site_data.standby-")),
     );
     assert.equal(readFileSync(join(lab.dir, "node1/data/volumes", Name, "_data/row"), "utf8"), "new\n");
+  });
+
+  it("from before a wipe is kept if the volume moves before the next refresh [long]", async () => {
+    await loadEverywhere(lab, [await busyboxImage()]);
+    const cli = creel(lab);
+    const options = [
+      "--label=creel.standby=10s",
+      "--constraint=node.labels.spare!=true",
+      "--mount=source=db,target=/data",
+    ];
+    await cli.ok("service", "create", "-q", "--name=db", "--init", ...options, "busybox", "sleep", "9999");
+    await cli.ok("exec", "db", "sh", "-c", "echo rows > /data/table");
+    await refreshed();
+    await allowNode1();
+    await cli.ok("service", "update", "-q", "--label-add=creel.standby=1h", "db");
+    await until("the running refresh's end", async () => {
+      const before = (await volumes())[0]?.Standby?.At;
+      await delay(15_000);
+      return before === (await volumes())[0]?.Standby?.At;
+    });
+    await cli.ok("exec", "db", "rm", "/data/table");
+    await cli.ok("volume", "move", "db", "node1");
+    const { ID } = await until("the kept copy", async () =>
+      (await keptCopies(lab)).find(({ Reason }) => ["shrunk", "emptied"].includes(Reason)),
+    );
+    await cli.ok("backup", "restore", "db", "--snapshot", ID);
+    assert.equal(await until("the data", () => cli.ok("exec", "db", "cat", "/data/table")), "rows");
   });
 
   it("reports a long pause, for which commands wait [long]", async () => {

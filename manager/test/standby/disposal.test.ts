@@ -156,6 +156,17 @@ describe("the deletion of a standby copy", () => {
       assert.deepEqual(await outcome(cluster.standby([], FORMER)), [false, "newer"]);
     });
 
+  for (const [reason, startedEmpty] of Object.entries({ shrunk: false, emptied: true }))
+    it(`keeps it instead if the data in use has ${reason} since`, async () => {
+      cluster.onStep = (step, nodeId) => {
+        if (nodeId === "n2") return { numbers: { data: 9e6 } };
+        const bytes = step.$case === "standby" ? step.value.sizes.data : undefined;
+        return { shrink: { name: "data", bytes, startedEmpty } };
+      };
+      assert.deepEqual(await outcome(cluster.standby([], FORMER)), [false, reason]);
+      assert.equal(cluster.view.list(KEPT_COPIES)[0]?.shrink?.bytes, 9e6);
+    });
+
   it("waits while the data is unavailable", async () => {
     cluster.sim.kill("n1");
     assert.deepEqual([await outcome(cluster.standby([], FORMER)), cluster.steps], [[false, "standby"], []]);
@@ -204,8 +215,13 @@ describe("the deletion of a standby copy", () => {
       cluster.standby();
       const generations: unknown[] = [];
       cluster.onStep = () => void generations.push(cluster.view.list(STANDBY_COPIES)[0]?.generation);
-      assert.deepEqual(await dispose(), ["n1 lineage", "n2 standby prune"]);
-      assert.deepEqual(generations, ["g5", ""]);
+      assert.deepEqual(await dispose(), [
+        "n1 lineage",
+        "n2 standby measure",
+        "n1 standby compare",
+        "n2 standby prune",
+      ]);
+      assert.deepEqual(generations, ["g5", "g5", "g5", ""]);
     });
 
     it("deletes nothing that the data does not descend from", async () => {

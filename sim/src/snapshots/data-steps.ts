@@ -216,7 +216,12 @@ export class DataSteps {
         };
       case "measure": {
         const data = complete(disk, copy);
-        return { measured: data && { bytes: sizeOf(data) } };
+        return data ? { measured: { bytes: sizeOf(data) }, numbers: { [name]: sizeOf(data) } } : {};
+      }
+      case "compare": {
+        const bytes = step.sizes[name] ?? 0;
+        const isShrunk = hasShrunk(bytes, sizeOf(this.volume(machine, name)), []);
+        return { shrink: isShrunk ? { name, bytes, startedEmpty: false } : undefined };
       }
       case "unpack": {
         const [data, generation] = [complete(disk, copy), copy.sources[0]?.lineage];

@@ -148,7 +148,7 @@ export const MODULES: Record<string, MutatedModule> = {
     sources: [
       ...inFolder("worker/src/volumes", "lineage", "kept-copies"),
       "worker/src/volumes/standby/store.ts#folderOf,recordsIn,listCopies,measure,completeGeneration,removeAllBut,prune",
-      "worker/src/volumes/standby/shrink.ts#findShrunk",
+      "worker/src/volumes/standby/shrink.ts#findShrink",
     ],
     tests: testsIn("worker/test", "standby-shrink", "copies"),
   },

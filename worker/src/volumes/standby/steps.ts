@@ -3,6 +3,7 @@ import type { StepContext } from "../environment.ts";
 import type { MirrorKeeper } from "../mirror-keeper.ts";
 import type { VolumeOffers } from "../offers.ts";
 import { prefetch } from "../unpack.ts";
+import { compareWithCopy } from "./shrink.ts";
 import { capture, captureLast, versionOf, versionOfLast } from "./source.ts";
 import { listCopies, measure, prune, receive } from "./store.ts";
 import { setAside, unpackStandby } from "./unpack.ts";
@@ -34,7 +35,9 @@ export async function doStandbyStep(
     case "list":
       return { held: listCopies(context) };
     case "measure":
-      return { measured: await measure(context, step.copy) };
+      return await measure(context, step.copy);
+    case "compare":
+      return { shrink: await compareWithCopy(context, step) };
     case "set-aside":
       return void (await setAside(context, step.copy));
   }

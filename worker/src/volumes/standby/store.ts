@@ -13,7 +13,6 @@ import { invalid, Semaphore } from "@creel/shared";
 import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
 import {
   Copy,
-  type Measured,
   type Offered,
   type StandbyStep,
   type StepResult,
@@ -29,7 +28,7 @@ import { outputOf, splitAtNul } from "../programs.ts";
 import { rsync } from "../rsync.ts";
 import { move } from "../volume.ts";
 import { applyLog, type LogFolders, type LoggedFile, writeLog } from "./redo-log.ts";
-import { bytesIn, findShrunk, type SourceChange } from "./shrink.ts";
+import { bytesIn, findShrink, type SourceChange } from "./shrink.ts";
 import { capacityForCopy, requireSpace, withinSpace } from "./space.ts";
 
 const PENDING = ".pending";
@@ -51,7 +50,7 @@ function foldersOf(generation: string, index: number): LogFolders {
 /** Writes the next generation, and leaves the last one as it is. Returns each source's size, and which one has shrunk. */
 export async function receive(outer: StepContext, step: StandbyStep): Promise<Partial<StepResult>> {
   const { copy, generation, offers } = step;
-  const changes: (SourceChange & { name: string })[] = [];
+  const changes: SourceChange[] = [];
   const next = folderOf(outer, copy.id, generation) + PENDING;
   const last = copy.generation ? await completeGeneration(outer, copy) : undefined;
   const transfer = async (context: StepContext): Promise<void> => {
@@ -80,7 +79,7 @@ export async function receive(outer: StepContext, step: StandbyStep): Promise<Pa
       const after = (await bytesIn(context, folders.tree)) + growth;
       changes.push({ ...offered, name: copy.sources[i]?.name ?? "", before, after });
     }
-    const shrunk = changes[findShrunk(changes)];
+    const shrunk = findShrink(changes);
     if (shrunk && !step.next)
       throw permanentError(
         `${shrunk.name} has been emptied, so the previous copy is kept until the managers are upgraded`,
@@ -93,10 +92,9 @@ export async function receive(outer: StepContext, step: StandbyStep): Promise<Pa
     await removeTree(next);
     throw error;
   }
-  const shrunk = changes[findShrunk(changes)];
   return {
     numbers: Object.fromEntries(changes.map(({ name, after }) => [name, after])),
-    shrink: shrunk && { name: shrunk.name, bytes: shrunk.before, startedEmpty: shrunk.startedEmpty ?? false },
+    shrink: findShrink(changes),
   };
 }
 
@@ -121,10 +119,14 @@ export function listCopies(context: StepContext): StandbyCopy[] {
   );
 }
 
-/** Undefined if the node does not have the generation. */
-export async function measure(context: StepContext, copy: StandbyCopy): Promise<Measured | undefined> {
+/** Returns the copy's disk usage, and the size of each source's files. Empty if the node does not have the generation. */
+export async function measure(context: StepContext, copy: StandbyCopy): Promise<Partial<StepResult>> {
   const folder = await completeGeneration(context, copy);
-  return pathExists(folder) ? { bytes: await diskUsage(context, folder) } : undefined;
+  if (!pathExists(folder)) return {};
+  const sizes: [string, number][] = [];
+  for (const [i, { name }] of copy.sources.entries())
+    sizes.push([name, await bytesIn(context, foldersOf(folder, i).tree)]);
+  return { measured: { bytes: await diskUsage(context, folder) }, numbers: Object.fromEntries(sizes) };
 }
 
 function requestOf({ copy, fromAddr, offers }: StandbyStep, index: number): Copy {

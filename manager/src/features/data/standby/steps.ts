@@ -3,7 +3,7 @@
 import { CreelError, invalid, type NonEmpty, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Lineage } from "@creel/shared/gen/cluster/v1/lineage.ts";
-import { StandbyCopy } from "@creel/shared/gen/cluster/v1/standby.ts";
+import { StandbyCopy, type StandbyShrink } from "@creel/shared/gen/cluster/v1/standby.ts";
 import { type Offered, StandbyStep, type StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { KEPT_COPIES, STANDBY_COPIES } from "@creel/shared/kinds/standby";
@@ -133,11 +133,16 @@ export async function transferGeneration(
     throw invalid("the local copy changed during the transfer");
   const keptGeneration = shrink && copy.generation;
   const before = { ...copy, id: copy.generation, keptGeneration: undefined };
-  const kept = shrink ? [keptStandby(before, shrink.startedEmpty ? "emptied" : "shrunk", shrink)] : [];
+  const kept = shrink ? [keptFromBeforeShrink(before, shrink)] : [];
   return {
     change: { ...change, keptGeneration },
     writes: [...reassessShrinks(context.view(), copy, { sizes: numbers, lineages, offers }), ...kept],
   };
+}
+
+/** The write that keeps the last generation from before its source lost its data. */
+export function keptFromBeforeShrink(copy: StandbyCopy, shrink: StandbyShrink): ObjectWrite {
+  return keptStandby(copy, shrink.startedEmpty ? "emptied" : "shrunk", shrink);
 }
 
 /** The data of a new generation. `offers` are in the order of the copy's sources. */
