@@ -221,10 +221,10 @@ if [ $# = 3 ]; then [ ! -e "$2.$3" ] || cat "$2.$3"; else [ ! -e "$2.full" ] && 
     it("is deleted only by a record without sources", async () => {
       assert.deepEqual([listCopies(context), await pruned(record("g1"))], [[], [false, [], "gone"]]);
       has("g1");
-      assert.ok(await measure(context, record("g1")));
+      assert.ok((await measure(context, record("g1"))).measured);
       await assert.rejects(prune(context, record("g1", { id: "" })), /names no standby copy/);
       assert.deepEqual(await pruned(StandbyCopy.fromPartial({ id: "copy" })), [false, [], "gone"]);
-      assert.equal(await measure(context, record("g1")), undefined);
+      assert.deepEqual(await measure(context, record("g1")), {});
     });
   });
 });

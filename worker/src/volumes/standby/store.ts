@@ -124,8 +124,10 @@ export async function measure(context: StepContext, copy: StandbyCopy): Promise<
   const folder = await completeGeneration(context, copy);
   if (!pathExists(folder)) return {};
   const sizes: [string, number][] = [];
-  for (const [i, { name }] of copy.sources.entries())
-    sizes.push([name, await bytesIn(context, foldersOf(folder, i).tree)]);
+  for (const [i, { name }] of copy.sources.entries()) {
+    const { tree } = foldersOf(folder, i);
+    sizes.push([name, pathExists(tree) ? await bytesIn(context, tree) : 0]);
+  }
   return { measured: { bytes: await diskUsage(context, folder) }, numbers: Object.fromEntries(sizes) };
 }
 
