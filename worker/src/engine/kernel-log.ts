@@ -1,5 +1,6 @@
 // The kernel's log says whose limit caused an OOM kill. Unlike the cgroup's counters, it outlasts the container.
 import { closeSync, constants, openSync, readSync } from "node:fs";
+import { unless } from "@creel/shared";
 
 const MAX_RECORDS = 50_000;
 const MAX_RECORD_BYTES = 8_192;
@@ -13,9 +14,9 @@ export function readOomRecords(): string[] {
   try {
     fd = openSync("/dev/kmsg", constants.O_RDONLY | constants.O_NONBLOCK);
     for (let i = 0; i < MAX_RECORDS; i++) {
-      const record = buffer.toString("latin1", 0, readSync(fd, buffer));
+      const record = nextRecord(fd, buffer);
       if (record === "") break;
-      if (KILL.test(record)) records.push(record);
+      if (record !== undefined && KILL.test(record)) records.push(record);
     }
   } catch {
     // the end of the log is an error too: EAGAIN
@@ -23,6 +24,15 @@ export function readOomRecords(): string[] {
     if (fd !== undefined) closeSync(fd);
   }
   return records;
+}
+
+/** Undefined if the kernel has overwritten that record meanwhile. The next read then returns the oldest one that is left. */
+function nextRecord(fd: number, buffer: Buffer): string | undefined {
+  try {
+    return buffer.toString("latin1", 0, readSync(fd, buffer));
+  } catch (error) {
+    return unless("EPIPE")(error);
+  }
 }
 
 /** Whether the container's own limit caused its last OOM kill; undefined if the records do not say. */

@@ -5,13 +5,15 @@ import { wasAtLimit } from "./kernel-log.ts";
 
 /** How long a kill is reported, which is also how long it shows as a problem. */
 const RECENT_MS = 60 * 60_000;
+/** How long the cause of a kill is looked for. The event of a cgroup can precede the line in the kernel's log. */
+const LOG_DELAY_MS = 60_000;
 const MAX_SERVICES = 100;
 
 /** The recent OOM kills in this node's tasks. A task may survive one, so its status would not show it. */
 export class RecentOomKills {
   readonly #clock: Pick<Clock, "now">;
   readonly #byService = new Map<string, OomKill>();
-  /** The containers of the kills that have not been looked up in the kernel's log. */
+  /** The containers of the kills whose cause is still looked for in the kernel's log. */
   readonly #unexplained = new WeakMap<OomKill, string>();
   readonly #readRecords: () => string[];
 
@@ -41,7 +43,8 @@ export class RecentOomKills {
       if (containerId === undefined) continue;
       records ??= this.#readRecords();
       kill.atLimit = wasAtLimit(records, containerId);
-      this.#unexplained.delete(kill);
+      if (kill.atLimit !== undefined || Math.abs(now - kill.time) >= LOG_DELAY_MS)
+        this.#unexplained.delete(kill);
     }
     return kills.length > 0 ? { kills } : undefined;
   }
