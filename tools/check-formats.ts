@@ -11,19 +11,9 @@ import { root } from "./src/root.ts";
 /** The compiled .proto files of the last release. It is checked in, because shallow clones and archives have no history. */
 const BASELINE = "released.binpb";
 /** Types and enum values of creel.cluster that were renamed since then. Their names are neither sent nor stored. */
-const RENAMED = new Map<string, string>([["Probation", "Rollout"]]);
+const RENAMED = new Map<string, string>();
 /** Methods that the last release never calls, and types that only they or reserved fields used. They may be deleted. */
-const UNUSED = new Set<string>([
-  "NodeChecks.Reach",
-  "ReachRequest",
-  "ReachReply",
-  "NodeChecks.ListeningPorts",
-  "ListeningPortsRequest",
-  "ListeningPortsReply",
-  "NodeImages.Resolve",
-  "DockerContainer.EnvEntry",
-  "TaskListeners.OpenedAfterEntry",
-]);
+const UNUSED = new Set<string>();
 
 /** The name of what a line of buf's output reports as deleted, with its service if it is a method. */
 function deletedName(line: string): string {
