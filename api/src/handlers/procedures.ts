@@ -6,7 +6,6 @@ import {
   type RemoveStackBody,
   RemoveStackSchema,
 } from "@creel/shared/api/procedures";
-import { COPIES_OUTLAST_STACKS, isEnabled } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RemoveStack, Procedure as StoredProcedure } from "@creel/shared/gen/cluster/v1/procedures.ts";
@@ -77,7 +76,7 @@ export function procedureHandlers(rest: RestTable, { cluster }: ApiContext): voi
       const selection = withStoredDeclarations(view, removal.stack, removal.volumes);
       const { volumes, warnings } = removableVolumes(view, removal.stack, selection);
       const spared = sparedVolumes(view, removal, body);
-      const copies = isEnabled(COPIES_OUTLAST_STACKS, view) ? view.of(KEPT_COPIES).list() : [];
+      const copies = view.of(KEPT_COPIES).list();
       const selected = volumes
         .filter(({ name }) => !spared.has(name))
         .map(({ name, node }) => ({ Name: name, NodeID: node.id, Node: hostnameOf(node) }));

@@ -1,7 +1,6 @@
 import { posix } from "node:path";
 import { isCreelError, messageOf, minOf } from "@creel/shared";
 import { amd64LevelOf } from "@creel/shared/architecture";
-import { isEnabled, PROCESSOR_LEVELS } from "@creel/shared/features";
 import { Placement, type Platform, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, fullName, isImageId, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
@@ -54,7 +53,7 @@ export async function pinImage(
   const isSameImage = container.image === current;
   const imagePlatforms = isSameImage
     ? options.existing!.task.placement?.imagePlatforms
-    : await platformsOf(context, resolved);
+    : platformsOf(resolved);
   if (imagePlatforms?.length) spec.task.placement = { ...placement, imagePlatforms };
   if (!resolved || isSameImage) return result;
   return {
@@ -186,15 +185,14 @@ function isTagOfStack(spec: ServiceSpec): boolean {
  * Like Docker's client, omits the architecture for 32-bit ARM, since nodes and images disagree on its
  * variants. For x86-64, only the image's lowest level matters.
  */
-async function platformsOf({ cluster }: ImageContext, image: ResolveReply | undefined): Promise<Platform[]> {
+function platformsOf(image: ResolveReply | undefined): Platform[] {
   const platforms = (image?.platforms ?? []).filter(({ os }) => os !== "unknown");
   const levels = platforms.filter(({ os, architecture }) => os === "linux" && architecture === "amd64");
   const lowest = levels.length > 0 ? minOf(levels.map((each) => amd64LevelOf(each) ?? 1)) : 1;
-  const hasLevel = lowest > 1 && isEnabled(PROCESSOR_LEVELS, await cluster.view());
   return platforms.map(({ os, architecture }) => ({
     os,
     architecture: architecture === "arm" ? "" : architecture,
-    ...(hasLevel && architecture === "amd64" && { variant: `v${lowest}` }),
+    ...(lowest > 1 && architecture === "amd64" && { variant: `v${lowest}` }),
   }));
 }
 

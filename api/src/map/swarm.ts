@@ -1,5 +1,5 @@
 import type * as Api from "@creel/shared/api/swarm";
-import { clusterLevel, versionOfLevel } from "@creel/shared/features";
+import { storedLevel, versionOfLevel } from "@creel/shared/features";
 import type { Cluster, ClusterSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
 import { restOfMillis, toMillis, toNanos } from "./nanoseconds.ts";
@@ -43,7 +43,7 @@ export function toCluster(cluster: Cluster): Api.Cluster {
     DefaultAddrPool: cluster.defaultAddrPool.length > 0 ? cluster.defaultAddrPool : ["10.0.0.0/8"],
     SubnetSize: cluster.subnetSize || 24,
     DataPathPort: cluster.dataPathPort || 4789,
-    ClusterVersion: versionOfLevel(clusterLevel(cluster)),
+    ClusterVersion: versionOfLevel(storedLevel(cluster)),
   };
 }
 

@@ -2,7 +2,6 @@ import { append, CreelError, messageOf } from "@creel/shared";
 import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
 import { MAX_EXPOSED_PORTS, MAX_IGNORED } from "@creel/shared/api/stacks";
 import { isolates } from "@creel/shared/dropped-isolation";
-import { EXPOSED_PORTS, isEnabled } from "@creel/shared/features";
 import type { NetworkSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   DroppedIsolation,
@@ -117,7 +116,7 @@ async function readService(
 ): Promise<Omit<StackService, "envValues" | "variables" | "placeholders" | "ignored">> {
   const spec = fromServiceBody(body.Spec);
   if (body.MayEnd) spec.mayEnd = true;
-  if (body.ExposedPorts?.length && isEnabled(EXPOSED_PORTS, view))
+  if (body.ExposedPorts?.length)
     spec.exposed = {
       tcpPorts: [...new Set(body.ExposedPorts.slice(0, MAX_EXPOSED_PORTS))].sort((a, b) => a - b),
     };

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { parseUnlockKey } from "@creel/manager";
 import { CreelError, messageOf, Semaphore } from "@creel/shared";
 import { writeDurably, writeDurablySync } from "@creel/shared/durable-file";
-import { FEATURE_LEVEL, formatOfLevel, OLDEST_PEER_LEVEL } from "@creel/shared/features";
+import { FEATURE_LEVEL, formatOfLevel, UNVERSIONED_LEVEL } from "@creel/shared/features";
 import type { ServiceNeeds } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Identity } from "@creel/shared/tls";
@@ -93,7 +93,7 @@ export class MembershipFiles {
   }
 
   writeState(state: MembershipState): void {
-    this.#write("state.json", { ...state, format: formatOfLevel(state.clusterLevel ?? OLDEST_PEER_LEVEL) });
+    this.#write("state.json", { ...state, format: formatOfLevel(state.clusterLevel ?? UNVERSIONED_LEVEL) });
   }
 
   /** Written as one file, so that certificate and keys always match. */

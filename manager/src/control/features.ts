@@ -1,14 +1,7 @@
 // The one place that refuses a request because of the nodes' releases.
 
 import { CreelError } from "@creel/shared";
-import {
-  CANARIES,
-  type Feature,
-  featuresOfService,
-  isEnabled,
-  isTooOld,
-  KEPT_VALUES,
-} from "@creel/shared/features";
+import { type Feature, isEnabled, isTooOld, SERVICE_FEATURES } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
@@ -17,9 +10,15 @@ import { nodesToUpgrade } from "../state/cluster-version.ts";
 import { isReady, type StoreView } from "../state/store/mod.ts";
 
 /** Rejects a request that the cluster's version does not support. `needs`: the feature that introduced its kind. */
-export function checkFeatures(request: ControlRequest, view: StoreView, needs?: Feature): void {
+export function checkFeatures(
+  request: ControlRequest,
+  view: StoreView,
+  needs?: Feature,
+  serviceFeatures: readonly Feature[] = SERVICE_FEATURES,
+): void {
   checkLeaderRelease(request, view);
-  requireFeatures([...(needs ? [needs] : []), ...featuresOfRequest(request, view)], view);
+  const added = serviceFeatures.filter((feature) => addsOption(request, view, feature));
+  requireFeatures([...(needs ? [needs] : []), ...added], view);
 }
 
 /** Throws `nodes_outdated`, which names the nodes to upgrade, if one of the features is off. */
@@ -42,27 +41,20 @@ function checkLeaderRelease({ kind }: ControlRequest, view: StoreView): void {
   if (old.length > 0) throw tooOldError(old.map(hostnameOf));
 }
 
-function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[] {
+/** Whether the request gives a service the option. One that has it already may keep it: the previous release stored it without effect. */
+function addsOption({ kind }: ControlRequest, view: StoreView, { service: uses }: Feature): boolean {
+  const adds = (spec: ServiceSpec | undefined, existing: Service | undefined): boolean =>
+    Boolean(spec && uses?.(spec) && !(existing && uses(existing.spec)));
   switch (kind?.$case) {
     case "createService":
-      return added(kind.value.spec, undefined);
+      return adds(kind.value.spec, undefined);
     case "updateService":
-      return kind.value.rollback ? [] : added(kind.value.spec, view.service(kind.value.id));
+      return !kind.value.rollback && adds(kind.value.spec, view.service(kind.value.id));
     case "deploy":
-      if (kind.value.rollbackValues === "keep") return [KEPT_VALUES];
-      return [
-        ...(kind.value.canaryPercent === undefined ? [] : [CANARIES]),
-        ...(kind.value.content?.services ?? []).flatMap(({ spec }) =>
-          added(spec, view.serviceByName(spec.name)),
-        ),
-      ];
+      return (kind.value.content?.services ?? []).some(({ spec }) =>
+        adds(spec, view.serviceByName(spec.name)),
+      );
     default:
-      return [];
+      return false;
   }
-}
-
-/** The features that the spec uses and the existing service does not. The previous release may have stored it without effect. */
-function added(spec: ServiceSpec | undefined, existing: Service | undefined): Feature[] {
-  const before = featuresOfService(existing?.spec);
-  return featuresOfService(spec).filter((feature) => !before.includes(feature));
 }

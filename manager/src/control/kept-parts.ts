@@ -1,6 +1,5 @@
 // What an update takes over from the service as it is stored.
 
-import { isEnabled, ROLLBACK_TARGETS } from "@creel/shared/features";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { rollbackSpecOf } from "@creel/shared/rollback";
@@ -35,12 +34,10 @@ export function withStoredNotation(spec: ServiceSpec, stored: ServiceSpec): Serv
 
 /** What a rollback that skips scaling restores after a change to `next`. Undefined if that is the previous spec. */
 export function keptRollbackTarget(
-  view: StoreView,
   service: Service,
   next: ServiceSpec,
   isRollback: boolean,
 ): Service["rollbackTarget"] {
-  if (!isEnabled(ROLLBACK_TARGETS, view)) return undefined;
   const { spec } = service;
   const keepsVersion =
     isSameTask(next.task, spec.task, ["forceUpdate"]) &&

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, invalid, maxOf, newId } from "@creel/shared";
-import { NODE_LABEL_TEMPLATES } from "@creel/shared/features";
 import type {
   Revision,
   Rotation,
@@ -8,7 +7,6 @@ import type {
   SecretSpec,
   Service,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { usesNodeLabels } from "@creel/shared/task-template";
 import {
   dataOf,
   keepCompletedTasks,
@@ -17,7 +15,6 @@ import {
   setRevision,
 } from "../state/secrets-and-configs.ts";
 import { type StoreView, stackOf } from "../state/store/mod.ts";
-import { requireFeatures } from "./features.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkTemplate } from "./templates.ts";
 
@@ -41,7 +38,7 @@ export function createSecretOrConfig(
   if (driver !== "" && driver !== "golang") {
     throw invalid(`unknown template driver ${driver}: use golang or none`);
   }
-  if (!spec.driver || data.length > 0) checkValue(kind, spec, data, view);
+  if (!spec.driver || data.length > 0) checkValue(kind, spec, data);
   else if (kind.name === "config") throw invalid("only secrets can have a driver");
   if (kind.byName(view, spec.name)) throw new CreelError(`${kind.name}_name_taken`, { name: spec.name });
   const object = {
@@ -129,7 +126,7 @@ export function nextRevision(
   data: Buffer,
   { view, clock, checks }: RequestContext,
 ): { add: Revision; rotation: Rotation } {
-  checkValue(kind, existing.spec, data, view, existing);
+  checkValue(kind, existing.spec, data, existing);
   for (const each of checks) each.checkSecretValue?.(existing.id, data, view);
   if (existing.rotation?.state === "rotating" || existing.rotation?.state === "staged") {
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec.name });
@@ -160,7 +157,6 @@ function checkValue(
   { name: kind, maxBytes }: SecretOrConfigKind,
   { name, templating, driver }: SecretSpec,
   data: Buffer,
-  view: StoreView,
   existing?: Secret,
 ): void {
   if (driver)
@@ -172,5 +168,4 @@ function checkValue(
   }
   if (!templating?.name || existing?.revisions.some((each) => each.data.equals(data))) return;
   checkTemplate(kind, data.toString(), `${kind} ${name}`);
-  if (usesNodeLabels(data.toString())) requireFeatures([NODE_LABEL_TEMPLATES], view);
 }

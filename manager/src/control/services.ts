@@ -89,7 +89,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
     spec: resolved,
     previousSpec: existing.spec,
     ...kept,
-    rollbackTarget: keptRollbackTarget(view, existing, resolved, request.rollback),
+    rollbackTarget: keptRollbackTarget(existing, resolved, request.rollback),
     scaling,
     stopped: undefined,
   };

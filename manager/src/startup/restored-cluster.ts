@@ -1,5 +1,4 @@
 import { type Clock, newId, type Random } from "@creel/shared";
-import { clusterLevel, formatOfLevel, ISOLATED_REHEARSALS } from "@creel/shared/features";
 import { Snapshot, type StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cluster, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -87,14 +86,8 @@ export function stateOfOnlyManager(
       .flatMap((object) => restoreRecord(object, recovery, features)),
     { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value },
   ];
-  const first = { ...snapshot, ...(recovery.blocksOutgoing && withoutOlderNodes(snapshot)), nodes, objects };
+  const first = { ...snapshot, nodes, objects };
   return { index: snapshot.index, data: Snapshot.encode(first).finish() };
-}
-
-/** Raises the cluster's version, so that no node can join that would let its tasks' traffic out. */
-function withoutOlderNodes({ cluster }: Snapshot): Partial<Snapshot> {
-  const featureLevel = Math.max(clusterLevel(cluster), ISOLATED_REHEARSALS.level);
-  return { format: formatOfLevel(featureLevel), cluster: cluster && { ...cluster, featureLevel } };
 }
 
 /**

@@ -1,18 +1,25 @@
 import assert from "node:assert/strict";
 import { systemClock, systemRandom } from "@creel/shared";
-import { clusterLevel, FEATURE_LEVEL, isEnabled } from "@creel/shared/features";
+import {
+  clusterLevel,
+  FEATURE_LEVEL,
+  type Feature,
+  isEnabled,
+  OLDEST_PEER_LEVEL,
+  storedLevel,
+} from "@creel/shared/features";
 import { Snapshot } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   Availability,
   Cluster,
   NodeRole,
   type NodeSpec,
   NodeState,
+  type ServiceSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { RaftStatus } from "node-raft-server";
-import { requireFeatures } from "../../src/control/features.ts";
+import { checkFeatures, requireFeatures } from "../../src/control/features.ts";
 import type { DiagnosticContext } from "../../src/diagnostics/causes/problem.ts";
 import { detectNodeProblems } from "../../src/diagnostics/status/nodes.ts";
 import { LEFT, Store } from "../../src/state/store/mod.ts";
@@ -21,18 +28,22 @@ import { proposalFor } from "../support/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, putNode } from "../support/specs.ts";
 
-const LEVELS = { unsupported: 5, previous: 6, this: FEATURE_LEVEL };
-const NEW = { what: "teleporting", level: FEATURE_LEVEL };
+const LEVELS = { unsupported: OLDEST_PEER_LEVEL - 1, previous: OLDEST_PEER_LEVEL, this: FEATURE_LEVEL };
+const NEW: Feature = { what: "teleporting", level: FEATURE_LEVEL, service: ({ labels }) => labels.teleport };
 
 describe("the cluster's version", () => {
   let sim: Sim;
   /** A cluster that the previous release has stored, with a manager `a` that is upgraded. */
   beforeEach(() => {
     sim = new Sim();
-    const cluster = Cluster.fromPartial({ id: "c", spec: {} });
-    sim.apply({ kind: { $case: "putCluster", value: { cluster, ifVersion: 0 } } });
+    store(LEVELS.previous);
     add("a", "this", "manager");
   });
+  function store(featureLevel: number | undefined) {
+    const cluster = Cluster.fromPartial({ id: "c", spec: {}, featureLevel });
+    const ifVersion = sim.view.cluster().meta?.version ?? 0;
+    sim.apply({ kind: { $case: "putCluster", value: { cluster, ifVersion } } });
+  }
   function add(id: string, release: keyof typeof LEVELS, role: "manager" | "worker") {
     const node = aNode(id, role === "manager" ? { manager: { raftId: 1, addr: "" } } : {});
     node.description!.featureLevel = LEVELS[release];
@@ -44,7 +55,7 @@ describe("the cluster's version", () => {
     sim.setNode(id, { ...sim.view.node(id)!.status!, state: NodeState.NODE_STATE_DOWN, message });
   function level() {
     sim.settle();
-    return clusterLevel(sim.view.cluster());
+    return storedLevel(sim.view.cluster());
   }
   const ask = (request: ControlRequest) =>
     proposalFor(request, {
@@ -64,18 +75,57 @@ describe("the cluster's version", () => {
   const problems = () =>
     detectNodeProblems({ view: sim.view, now: sim.now } as DiagnosticContext).map(({ Kind }) => Kind);
 
-  it("refuses a canary and its promotion until all nodes are upgraded", () => {
+  it("refuses a new kind of request until all nodes are upgraded", () => {
     add("b", "previous", "worker");
-    const value = Deploy.fromPartial({ stack: "s", content: {}, canaryPercent: 0 });
-    const deploy = () => ask({ kind: { $case: "deploy", value } });
-    const promotion = { stack: "s", author: "", number: 0 };
-    assert.throws(deploy, { code: "nodes_outdated", message: /a canary release/ });
-    assert.throws(() => ask({ kind: { $case: "promoteCanary", value: promotion } }), {
-      code: "nodes_outdated",
-    });
+    const check = () => checkFeatures({ kind: undefined }, sim.view, NEW);
+    assert.throws(check, { code: "nodes_outdated", message: /^teleporting needs .*: host-b$/ });
+    install("b", "this");
+    assert.throws(check, { code: "out_of_sequence" });
+    sim.settle();
+    check();
+  });
+
+  it("refuses a new option until then, unless the service has it or rolls back to it", () => {
+    add("b", "previous", "worker");
+    const using = (name: string) => aServiceSpec(name, 1, { labels: { teleport: "yes" } });
+    sim.service("plain", aServiceSpec("plain", 1));
+    sim.service("has", using("has"));
+    const update = (id: string, rollback = false) =>
+      ControlRequest.fromPartial({
+        kind: { $case: "updateService", value: { id, spec: using(id), rollback } },
+      });
+    const deploy = (spec: ServiceSpec) =>
+      ControlRequest.fromPartial({ kind: { $case: "deploy", value: { content: { services: [{ spec }] } } } });
+    const check = (request: ControlRequest) => checkFeatures(request, sim.view, undefined, [NEW]);
+    const adding: ControlRequest[] = [
+      { kind: { $case: "createService", value: { spec: using("new") } } },
+      update("plain"),
+      deploy(using("plain")),
+    ];
+    for (const request of adding) assert.throws(() => check(request), { code: "nodes_outdated" });
+    for (const request of [
+      update("has"),
+      update("plain", true),
+      deploy(using("has")),
+      deploy(aServiceSpec("new", 1)),
+    ])
+      check(request);
     install("b", "this");
     sim.settle();
-    assert.equal(deploy().id, "s/1");
+    for (const request of adding) check(request);
+  });
+
+  it("rises from an unsupported one as far as the supported nodes allow", () => {
+    store(undefined);
+    add("b", "previous", "manager");
+    add("c", "unsupported", "worker");
+    markDown("c");
+    assert.deepEqual(problems(), ["node-too-old"]);
+    assert.equal(Snapshot.decode(encodeSnapshot(sim.view)).format, 2);
+    assert.equal(level(), LEVELS.previous);
+    assert.equal(isEnabled(NEW, sim.view), false);
+    install("b", "this");
+    assert.equal(level(), LEVELS.this);
   });
 
   it("rises when the last node is upgraded, and never falls", () => {
@@ -88,7 +138,7 @@ describe("the cluster's version", () => {
     install("c", "previous");
     assert.equal(level(), LEVELS.this);
     assert.deepEqual(problems(), ["node-too-old"]);
-    assert.throws(() => promote("c"), { code: "node_too_old", message: /host-c .* install 0\.8\.0/ });
+    assert.throws(() => promote("c"), { code: "node_too_old", message: /host-c .* install 0\.9\.0/ });
   });
 
   it("keeps a new feature off until then, and names the nodes to upgrade", () => {
@@ -133,17 +183,17 @@ describe("the cluster's version", () => {
 
   it("allows only changes of nodes under a leader of an unsupported release", () => {
     add("b", "unsupported", "manager");
-    assert.throws(create, { code: "release_too_old", message: /host-b is older .* client of 0\.7\.0/ });
+    assert.throws(create, { code: "release_too_old", message: /host-b is older .* client of 0\.8\.0/ });
     updateNode("b", { availability: Availability.AVAILABILITY_DRAIN });
   });
 
   it("raises the format of snapshots, so that the previous release refuses them", () => {
     add("b", "previous", "worker");
     sim.settle();
-    assert.equal(Snapshot.decode(encodeSnapshot(sim.view)).format, 1);
+    assert.equal(Snapshot.decode(encodeSnapshot(sim.view)).format, 2);
     install("b", "this");
     sim.settle();
-    assert.equal(Snapshot.decode(encodeSnapshot(sim.view)).format, 2);
+    assert.equal(Snapshot.decode(encodeSnapshot(sim.view)).format, 3);
     const restored = new Store();
     restored.restore(encodeSnapshot(sim.view));
     assert.equal(clusterLevel(restored.view().cluster()), LEVELS.this);

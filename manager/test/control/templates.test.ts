@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Cluster, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandHostname, expandName, expandTemplate } from "@creel/shared/task-template";
 import { AssignmentTracker } from "../../src/dispatcher/assignments.ts";
 import { Endpoints } from "../../src/dispatcher/endpoints.ts";
 import { Sim } from "../support/sim.ts";
-import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
+import { aNode, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { requester } from "./requester.ts";
 
 const ZONE = '{{index .Node.Labels "zone"}}';
@@ -100,18 +100,5 @@ describe("templates", () => {
     sim.service("web", specWith({ env }));
     update(specWith({ env }, 2));
     assert.throws(() => update(specWith({ env: [...env, "B={{.Typo}}"] })), /unknown field \.Typo/);
-  });
-
-  it("cannot use node labels while a node runs the previous release", () => {
-    sim = new Sim();
-    const cluster = Cluster.fromPartial({ id: "c", spec: {} });
-    const old = aNode("old");
-    Object.assign(old.description ?? {}, { featureLevel: 6 });
-    sim.apply({ kind: { $case: "putCluster", value: { cluster, ifVersion: 0 } } }, putNode(old));
-    const refusal = { code: "nodes_outdated", message: /node labels.*host-old/ };
-    assert.throws(() => create({ hostname: "{{with .Node}}{{.Labels.zone}}{{end}}" }), refusal);
-    assert.throws(() => create({ env: ['A={{$n := .Node}}{{index $n.Labels "zone"}}'] }), refusal);
-    assert.throws(() => createFile("createConfig", ZONE), refusal);
-    create({ env: ["A={{.Service.Labels.zone}}"] });
   });
 });

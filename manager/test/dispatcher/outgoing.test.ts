@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { clusterLevel } from "@creel/shared/features";
 import { Snapshot } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_CONFIG_ID } from "@creel/shared/kinds/backups";
@@ -35,18 +34,17 @@ function restored(fields: Partial<Recovery>) {
     blocked: setTasks.map(({ blocksOutgoing }) => blocksOutgoing === true),
     internal: setNetworks.filter(({ network }) => network.spec.internal).map(({ network }) => network.id),
     isStoredAsInternal: view.network("n1")?.spec.internal,
-    level: clusterLevel(view.cluster()),
   };
 }
 
 describe("the outgoing traffic of a restored cluster", () => {
-  it("is blocked from a rehearsal's first assignments on, and older nodes cannot join", () => {
-    const expected = { blocked: [true], internal: ["n1"], isStoredAsInternal: false, level: 7 };
+  it("is blocked from a rehearsal's first assignments on", () => {
+    const expected = { blocked: [true], internal: ["n1"], isStoredAsInternal: false };
     assert.deepEqual(restored({ rehearsal: true, blocksOutgoing: true }), expected);
   });
 
   it("is as before in a recovery, and in a rehearsal that allows it", () => {
-    const expected = { blocked: [false], internal: [], isStoredAsInternal: false, level: 6 };
+    const expected = { blocked: [false], internal: [], isStoredAsInternal: false };
     for (const rehearsal of [false, true]) assert.deepEqual(restored({ rehearsal }), expected);
   });
 });

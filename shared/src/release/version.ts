@@ -5,7 +5,7 @@ import { CreelError } from "../errors/error.ts";
 export const VERSION: string = manifest.version;
 
 /** The oldest release whose nodes work with this release's nodes and client. */
-export const OLDEST_PEER = "0.7.0";
+export const OLDEST_PEER = "0.8.0";
 
 /** Whether a node's version is known to be older than {@link OLDEST_PEER}. */
 export function isVersionTooOld(version: string | undefined): boolean {

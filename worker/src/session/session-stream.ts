@@ -1,5 +1,5 @@
 import { type Clock, type Logger, messageOf, type Random, replyTimeout, type Timer } from "@creel/shared";
-import { OLDEST_PEER_LEVEL } from "@creel/shared/features";
+import { UNVERSIONED_LEVEL } from "@creel/shared/features";
 import type {
   AgentMessage,
   Assignments,
@@ -194,7 +194,7 @@ export class SessionStream {
 
   /** The leader confirms the session, or changes the heartbeat period or the cluster's version. */
   #welcome({ heartbeatPeriod, term, clusterLevel }: Welcome): void {
-    this.#options.handlers.onClusterLevel?.(clusterLevel ?? OLDEST_PEER_LEVEL);
+    this.#options.handlers.onClusterLevel?.(clusterLevel ?? UNVERSIONED_LEVEL);
     this.#term = term;
     this.#heartbeatMs = heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
     this.#closeAfter(MAX_SILENT_PERIODS * this.#heartbeatMs);

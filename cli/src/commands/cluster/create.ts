@@ -82,7 +82,7 @@ export function create(command: Command, bind: Bind): void {
   examples(
     command,
     "creel cluster create prod root@a root@b root@c",
-    "creel cluster create prod admin@10.0.0.1 --package creel_0.8.0_arm64.deb",
+    "creel cluster create prod admin@10.0.0.1 --package creel_0.9.0_arm64.deb",
     "creel cluster create prod root@swarm-node --port 2477 --data-path-port 4889",
   );
 }

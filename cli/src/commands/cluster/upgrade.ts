@@ -52,7 +52,7 @@ export function upgrade(command: Command, bind: Bind): void {
   );
   examples(
     command,
-    "creel cluster upgrade --package creel_0.8.0_amd64.deb",
+    "creel cluster upgrade --package creel_0.9.0_amd64.deb",
     "creel cluster upgrade root@a root@b root@c",
   );
 }

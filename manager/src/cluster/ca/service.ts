@@ -1,6 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { CreelError, invalid, type Millis, newId } from "@creel/shared";
-import { OLDEST_PEER_LEVEL } from "@creel/shared/features";
+import { UNVERSIONED_LEVEL } from "@creel/shared/features";
 import type {
   CaServer,
   IssueReply,
@@ -109,7 +109,7 @@ export class CertificateAuthority {
     const { replica, random, logger } = this.#context;
     replica.requireLeader();
     const role = roleForToken(request.token, this.#root(), this.#context.clock.now());
-    requireClusterLevel("this machine", request.featureLevel ?? OLDEST_PEER_LEVEL, replica.view());
+    requireClusterLevel("this machine", request.featureLevel ?? UNVERSIONED_LEVEL, replica.view());
     const id = newId(random);
     const reply = await issueFor(replica.view().cluster(), { nodeId: id, role }, request.csr, this.#context);
     await replica.commit([

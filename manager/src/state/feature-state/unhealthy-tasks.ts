@@ -1,6 +1,5 @@
 // A node stops a task that becomes unhealthy, unless the leader has told it to spare the task. A spared task may only be waiting
 // for its database. To restart it, the leader withdraws that protection, so a task that has recovered meanwhile survives.
-import { isEnabled, SPARED_TASKS } from "@creel/shared/features";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { HEALTH_RECORDS } from "@creel/shared/kinds/health";
@@ -25,7 +24,7 @@ export function isUnhealthy({ state, desiredState, err }: TaskRecord): boolean {
 /** Whether the task keeps running if it becomes unhealthy. */
 export function isSpared(view: StoreView, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
-  if (!service || !isComposeService(view, service) || !isEnabled(SPARED_TASKS, view)) return false;
+  if (!service || !isComposeService(view, service)) return false;
   if (task.spec.members || isJob(service) || isOnTrial(view, service, task)) return false;
   return view.of(HEALTH_RECORDS).get(service.id)?.restarting !== task.id;
 }

@@ -1,6 +1,5 @@
 // Records the volumes that stop being live while their service or stack goes on. discover.ts has what operations leave.
 import type { Millis } from "@creel/shared";
-import { FORGOTTEN_VOLUMES, isEnabled, LATER_VOLUMES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -69,11 +68,14 @@ function onRejoinedMachine(view: StoreView, copy: WithMeta<KeptCopy>): ObjectWri
 /** The volumes that are kept copies by the records and the nodes' reports alone. */
 export function formerVolumes(view: StoreView, now: Millis): KeptCopy[] {
   const known = droppedAndLaterVolumes(view, now);
-  const forgotten = (isEnabled(FORGOTTEN_VOLUMES, view) ? view.nodes().filter(isReady) : []).flatMap((node) =>
-    forgottenVolumesOn(view, node).map((name) =>
-      keptPlace(node.id, name, { reason: "forgotten", time: now }),
-    ),
-  );
+  const forgotten = view
+    .nodes()
+    .filter(isReady)
+    .flatMap((node) =>
+      forgottenVolumesOn(view, node).map((name) =>
+        keptPlace(node.id, name, { reason: "forgotten", time: now }),
+      ),
+    );
   return [
     ...known,
     ...forgotten.filter((copy) => !isInUse(view, copy) && !known.some(({ id }) => id === copy.id)),
@@ -88,7 +90,7 @@ function droppedAndLaterVolumes(view: StoreView, now: Millis): KeptCopy[] {
       return hasLastingUser(view, copy) && isOnDisk(view, name, copy)
         ? keptPlace(nodeId, name, { reason: "dropped", time: now })
         : [];
-    if (!isEnabled(LATER_VOLUMES, view) || !services.some((each) => leavesKeptCopies(view, each))) return [];
+    if (!services.some((each) => leavesKeptCopies(view, each))) return [];
     return nodesWithLaterVolume(view, name, copy)
       .filter(({ id }) => !isStoredByDriver(view, name, id))
       .map(({ id }) => keptPlace(id, name, { reason: "later", time: now }));

@@ -1,4 +1,3 @@
-import { LOST_VOLUME_REMOVAL } from "@creel/shared/features";
 import type { ManagerFeature } from "../../../feature.ts";
 import { adopt } from "./adoption.ts";
 import { volumeRecords } from "./loop.ts";
@@ -8,7 +7,7 @@ import { adoptVolume, forgetLostVolume, volumeWarnings } from "./requests.ts";
 export const volumes = {
   requests: {
     adoptVolume: { propose: adoptVolume },
-    forgetLostVolume: { propose: forgetLostVolume, needs: LOST_VOLUME_REMOVAL },
+    forgetLostVolume: { propose: forgetLostVolume },
   },
   checkService: (spec, existing, { view }) => volumeWarnings(spec, existing?.spec, view),
   loops: () => [{ name: "volumes", run: volumeRecords }],

@@ -1,4 +1,3 @@
-import { CANARIES, REPLICA_RESTARTS } from "@creel/shared/features";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import { ROLLOUTS, SITE_WATCHES } from "@creel/shared/kinds/rollout";
 import { withWrites } from "../../../control/proposal.ts";
@@ -35,9 +34,9 @@ export const stacks = {
       retries: true,
     },
     cancelDeployments: { propose: cancelDeployments, retries: true },
-    promoteCanary: { propose: promoteCanary, retries: true, needs: CANARIES },
+    promoteCanary: { propose: promoteCanary, retries: true },
     changeRunState: { propose: changeRunState, retries: true },
-    restartReplica: { propose: restartReplica, needs: REPLICA_RESTARTS },
+    restartReplica: { propose: restartReplica },
     storeStackValue: { propose: storeStackValue },
     changeStackEnv: { propose: changeStackEnv },
     forgetStack: { propose: forgetStack },

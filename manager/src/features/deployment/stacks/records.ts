@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { conflict, invalid } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
-import { GIT_TREES, isEnabled } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy, StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -33,7 +32,7 @@ export function recordWrites(request: Deploy, view: StoreView): ObjectWrite[] {
     const same = old && isSamePlace(old, given) ? old : undefined;
     const created = given.created ?? same?.created;
     const createdFrom = created ? (same?.createdFrom ?? record.source?.folder) : undefined;
-    const gitTree = (isEnabled(GIT_TREES, view) && (given.gitTree ?? same?.gitTree)) || undefined;
+    const gitTree = (given.gitTree ?? same?.gitTree) || undefined;
     if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION)
       paths.set(given.path, { ...given, created, createdFrom, gitTree, users: {} });
     else if (same) paths.set(given.path, { ...old, kind: given.kind, gitTree });

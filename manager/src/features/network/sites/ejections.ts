@@ -1,6 +1,5 @@
 // Records and reports the replicas that proxies have ejected. Each proxy decides by itself, and the managers stop no task for it.
 import { type Millis, minOf } from "@creel/shared";
-import { EJECTION_RECORDS, isEnabled } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { EJECTED_TASKS } from "@creel/shared/kinds/site-failures";
 import { nodeName, taskName } from "../../../diagnostics/causes/format.ts";
@@ -14,7 +13,6 @@ const TASKS_NAMED = 3;
 
 /** Makes the records match `reported`, the task ids from all proxies. */
 export function ejectionWrites(view: StoreView, reported: string[], now: Millis): ObjectWrite[] {
-  if (!isEnabled(EJECTION_RECORDS, view)) return [];
   const recorded = view.of(EJECTED_TASKS);
   const ejected = new Set(reported.filter((id) => servingTask(view, id)));
   return [

@@ -1,6 +1,5 @@
 // Data that is unrelated to its latest backup, as after the loss of its mark. It may be older, so its backups are all kept.
 import type { Risk } from "@creel/shared/api/status";
-import { isEnabled, UNKNOWN_ORIGINS } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Lineage, Rewind } from "@creel/shared/gen/cluster/v1/lineage.ts";
 import { ABSENT } from "@creel/shared/kind";
@@ -27,7 +26,7 @@ export function unknownOriginWrites(
   const stored = view.of(REWINDS).get(id);
   if (stored) return lineage.chosenAt >= stored.newerTime ? [REWINDS.remove(id)] : [];
   const last = view.of(BACKUP_RECORDS).get(series)?.last;
-  if (!included || !last?.generation || !isEnabled(UNKNOWN_ORIGINS, view)) return [];
+  if (!included || !last?.generation) return [];
   const newerTime = last.generation.time;
   // Unmarked data gets a mark before its next backup, unless its disk cannot store one.
   if (lineage.origin === 0 || relationTo(lineage, last.generation) !== "unrelated") return [];
