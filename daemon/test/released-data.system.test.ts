@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { OLDEST_PEER } from "@creel/shared/version";
+import { OLDEST_PEER, VERSION } from "@creel/shared/version";
 import { CONTENTS } from "./released-data/contents.ts";
 
 const FIXTURES = join(import.meta.dirname, "released-data");
@@ -74,8 +74,10 @@ describe("the data of every release", function () {
     machine.stdout?.resume();
     closed = once(machine, "close");
     const deadline = Date.now() + START_TIMEOUT_MS;
+    const isUpgraded = async (): Promise<boolean> =>
+      /Ready/.test(await creel("node ls")) && (await creel("info")).includes(`Cluster Version: ${VERSION}`);
     // it fails until the manager leads
-    while (!/Ready/.test(await creel("node ls").catch(() => ""))) {
+    while (!(await isUpgraded().catch(() => false))) {
       assert.ok(machine.exitCode === null && Date.now() < deadline, readFileSync(log, "utf8"));
       await delay(500);
     }

@@ -65,4 +65,11 @@ export const CONTENTS: Record<string, Finding[]> = {
     ["route ls", "creel.internal"],
     ["user inspect ana", "viewer"],
   ],
+  "0.8.0": [
+    ["stack history wiki", "50%"],
+    ["volume kept", "wiki_pages"],
+    ["service inspect wiki_web", ".Node.Labels"],
+    ["node inspect -f {{.Spec.Labels}} self", "zone:north"],
+    ["backup status", "wiki_articles"],
+  ],
 };
