@@ -51,11 +51,6 @@ describe("the release of a manager", () => {
     assert.deepEqual((await queryNodePaths(context, "shop", STACK)).Volumes, ["shop_db"]);
   });
 
-  it("does not excuse a node that is too old", async () => {
-    const context = await connect(OLDEST_PEER, { Memory: { OutdatedNodes: ["old"] } });
-    await assert.rejects(queryNodePaths(context, "shop", STACK), UPGRADE_ADVICE);
-  });
-
   it("names a node of the previous release that lacks a route", async () => {
     const { client } = await connect(OLDEST_PEER, { message: "page not found" }, 404);
     await assert.rejects(client.call("GET /creel/procedures"), /this command needs a newer release/);
@@ -84,15 +79,22 @@ describe("cluster upgrade", () => {
 
   const down = (ready: Node): Node => ({ ...ready, Status: { ...ready.Status, State: "down" } });
 
-  it("rejects a manager that is too old", () => {
-    const nodes = [manager, node("old", TOO_OLD, {})];
-    assert.throws(() => requireUpgradePath(nodes), UPGRADE_ADVICE);
+  it("rejects a cluster whose version is too old, and names the nodes that hold it back", () => {
+    const nodes = [manager, down(node("w", TOO_OLD)), node("m", TOO_OLD, {})];
+    for (const version of [TOO_OLD, undefined])
+      assert.throws(() => requireUpgradePath(nodes, version), {
+        code: "cluster_too_old",
+        message: /hold it back: m, w \(down\)\. .*creel node rm/,
+      });
   });
 
-  it("rejects such a worker too, unless it is down", () => {
-    const old = node("old", TOO_OLD);
-    assert.throws(() => requireUpgradePath([manager, old]), UPGRADE_ADVICE);
-    requireUpgradePath([manager, down(old)]);
+  it("rejects it also if all those nodes are down", () => {
+    const nodes = [manager, down(node("w", TOO_OLD))];
+    assert.throws(() => requireUpgradePath(nodes, TOO_OLD), /hold it back: w \(down\)/);
+  });
+
+  it("accepts a node that the cluster has left behind already", () => {
+    requireUpgradePath([manager, down(node("old", TOO_OLD))], OLDEST_PEER);
   });
 
   it("ends with what each remaining node needs", () => {

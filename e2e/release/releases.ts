@@ -8,11 +8,11 @@ import { nodeState, type Program, pidOf } from "../src/faults/faults.ts";
 import { until } from "../src/wait.ts";
 
 export const VERSION: string = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
-export const PREVIOUS_VERSION = "0.7.0";
+export const PREVIOUS_VERSION = "0.8.0";
 /** The commit of the release that works beside this one. */
-export const PREVIOUS_RELEASE = "b4b4b57b";
+export const PREVIOUS_RELEASE = "d062e9aa";
 /** The commit of the release before that. */
-export const UNSUPPORTED_RELEASE = "06f1bdb6";
+export const UNSUPPORTED_RELEASE = "b4b4b57b";
 
 const QUICK_BUILD = { CARGO_INCREMENTAL: "0", CARGO_PROFILE_DEV_DEBUG: "0" };
 

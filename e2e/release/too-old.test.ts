@@ -26,7 +26,7 @@ describe("a worker of an unsupported release", function () {
       WAIT_MS,
     );
 
-  it("gets no session, holds nothing back, is named in status, and skips a release with a reboot", async () => {
+  it("stops cluster upgrade; after a manual one it gets no session, is named in status, and skips a release with a reboot", async () => {
     const { lab } = fixture;
     await loadTestImages(lab);
     await run("service create -q --name web --mode global -p 8080:8080 whoami");
@@ -37,7 +37,13 @@ describe("a worker of an unsupported release", function () {
 
     lab.cut("node2");
     await nodeState(lab, "node1", "node2", "down", WAIT_MS);
-    for (const installation of [previous, root]) await install(lab, "node1", installation, "creeld");
+    const refusal = async () => (await creel(lab).fails("cluster", "upgrade")).stderr;
+    assert.match(await refusal(), /hold it back: node1, node2 \(down\)\./);
+    await install(lab, "node1", previous, "creeld");
+    await until("only the worker is named", async () =>
+      /hold it back: node2 \(down\)\./.test(await refusal()),
+    );
+    await install(lab, "node1", root, "creeld");
     await until("the cluster's version", async () =>
       (await creel(lab).ok("info")).includes(`Cluster Version: ${VERSION}`),
     );

@@ -455,6 +455,10 @@ export const ERRORS = {
     ...PRECONDITION,
     text: "Creel on {nodes} is older than {oldest}, the oldest release that works with this one: first run creel cluster upgrade MACHINE... with the client of {oldest}, and then again with the current client",
   },
+  cluster_too_old: {
+    ...PRECONDITION,
+    text: "the cluster's version is below {oldest}, and these nodes hold it back: {nodes}. First run creel cluster upgrade with the client of {oldest}, and remove the nodes that will not return with creel node rm",
+  },
   entry_too_new: {
     ...PRECONDITION,
     status: 503,

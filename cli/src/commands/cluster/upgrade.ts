@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
-import { invalid } from "@creel/shared/errors";
-import { isVersionTooOld, tooOldError, VERSION } from "@creel/shared/version";
+import { CreelError, invalid } from "@creel/shared/errors";
+import { isVersionTooOld, OLDEST_PEER, VERSION } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -40,9 +40,11 @@ interface UpgradeStep {
 export function upgrade(command: Command, bind: Bind): void {
   packageOption(rollingOptions(command)).action(
     bind(async (context: Context, named: string[], o: UpgradeOptions) => {
+      // before any download or login; named machines may be the only way to the cluster
+      const known = named.length > 0 ? [] : await upgradableNodes(context.client);
       const source = await packageSource(o.package);
       const targets = await rollingTargets("upgrade", named, context);
-      const absent = named.length > 0 ? [] : (await context.client.call("GET /nodes")).filter(isAbsent);
+      const absent = known.filter(isAbsent);
       await withMachines(
         targets,
         (machines) => upgradeAll(context, machines, source, o),
@@ -71,7 +73,7 @@ async function upgradeAll(
   /** A client for a manager other than the one being restarted, if possible. */
   const clusterFor = (step?: UpgradeStep): Client =>
     (managers.find((each) => each !== step) ?? managers[0])?.machine.client ?? context.client;
-  const nodes = await clusterFor().call("GET /nodes");
+  const nodes = await upgradableNodes(clusterFor());
   const nodeOf = ({ info }: UpgradeStep): Node | undefined =>
     nodes.find(({ ID }) => ID === info?.Swarm.NodeID);
   throwAll(
@@ -79,7 +81,6 @@ async function upgradeAll(
       .filter((step) => step.info && !nodeOf(step))
       .map(({ machine }) => `${machine.name} is not a node of this cluster: remove it from the list`),
   );
-  requireUpgradePath(nodes);
   // Nodes that are down go first, since the others may have to wait for them.
   const rank = (step: UpgradeStep): number => {
     const node = nodeOf(step);
@@ -132,13 +133,30 @@ export function remainingNodes(nodes: Node[], version: string): string[] {
   });
 }
 
-/** Throws if the upgraded managers would cut off a node that works now. */
-export function requireUpgradePath(nodes: Node[]): void {
-  const blocking = nodes.filter(
-    ({ Status, Description }) =>
-      Status.State === "ready" && isVersionTooOld(Description.Engine?.EngineVersion),
-  );
-  if (blocking.length > 0) throw tooOldError(blocking.map(({ Description }) => Description.Hostname));
+/** The nodes of a cluster. Throws if it must go through an earlier release first. */
+async function upgradableNodes(cluster: Client): Promise<Node[]> {
+  const nodes = await cluster.call("GET /nodes");
+  requireUpgradePath(nodes, (await cluster.call("GET /swarm")).ClusterVersion);
+  return nodes;
+}
+
+/**
+ * Throws if the upgraded managers would cut off a node that the cluster still accepts, also one that is down now. Releases before
+ * 0.8.0 report no `clusterVersion`.
+ */
+export function requireUpgradePath(nodes: Node[], clusterVersion: string | undefined): void {
+  const acceptsOldNodes = clusterVersion === undefined || isVersionTooOld(clusterVersion);
+  const blocking = nodes
+    .filter(({ Description }) => isVersionTooOld(Description.Engine?.EngineVersion))
+    .filter(({ Status }) => acceptsOldNodes || Status.State === "ready")
+    .map(({ Description: { Hostname }, Status }) =>
+      Status.State === "down" ? `${Hostname} (down)` : Hostname,
+    );
+  if (blocking.length > 0)
+    throw new CreelError("cluster_too_old", {
+      nodes: blocking.toSorted(compareNatural).join(", "),
+      oldest: OLDEST_PEER,
+    });
 }
 
 function skipReason({ facts, info, package: pack }: UpgradeStep): string | undefined {
