@@ -13,7 +13,7 @@ const BASELINE = "released.binpb";
 /** Types and enum values of creel.cluster that were renamed since then. Their names are neither sent nor stored. */
 const RENAMED = new Map<string, string>();
 /** Methods that the last release never calls, and types that only they or reserved fields used. They may be deleted. */
-const UNUSED = new Set<string>();
+const UNUSED = new Set<string>(["NodeStreams.Logs", "TaskLogsRequest"]);
 
 /** The name of what a line of buf's output reports as deleted, with its service if it is a method. */
 function deletedName(line: string): string {

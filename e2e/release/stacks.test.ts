@@ -62,28 +62,16 @@ describe("a stack during an upgrade from the previous release", function () {
     await up(shop, previous);
     await shop.ok("node", "update", "--availability", "active", "node3");
     const before = await tasks();
-    const newOption = ["service", "create", "-d", "--env", 'ZONE={{index .Node.Labels "zone"}}', "busybox"];
 
-    /** The error of a canary, which an older manager would deploy to all visitors. */
-    async function refusedCanary(): Promise<string> {
-      shop.installation = root;
-      return await shop.fails("up", "--canary", "10%", "--force-recreate", "--no-deps", "web");
-    }
-
-    assert.match(await refusedCanary(), /older release, which would ignore --canary/);
     await useBlog(root);
-    for (const [node, remaining] of Object.entries({ node1: "node2, node3", node2: "node3", node3: "" })) {
+    for (const node of ["node1", "node2", "node3"]) {
       await install(lab, node, root, "creeld");
       for (const client of [previous, root]) {
         await up(shop, client);
         assert.deepEqual(await tasks(), before);
         await useBlog(client);
       }
-      if (remaining)
-        for (const error of [await shop.fails(...newOption), await refusedCanary()])
-          assert.match(error, new RegExp(`on these nodes: ${remaining}\\b`));
     }
-    await shop.ok(...newOption);
     assert.match(await up(shop, root), /Nothing to change/);
   });
 });

@@ -12,11 +12,8 @@ import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
 import { PathKind, StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
-import { digestOf } from "@creel/shared/image-reference";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
-import { DOCKER_ORIGINS } from "@creel/shared/kinds/docker";
 import { createdPaths, nodesWithPath, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
-import { policyOf } from "@creel/shared/policy";
 import { factsIn } from "@creel/shared/service-facts";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend/backend.ts";
@@ -87,7 +84,6 @@ export function toMemory(view: ClusterView, stack: string): StackMemory {
     Paths: paths.map(toPath),
     Sent: [...newest.values()].flatMap((files) => toListing(view, files) ?? []),
     OutdatedNodes: [],
-    MigratedImages: withMigratedImages(view, stack),
     Recording: true,
   };
 }
@@ -104,20 +100,6 @@ export function toOtherStacks(view: ClusterView, stack: string): StackPaths["Oth
       ),
       Created: createdPaths(view, id).map(({ nodePath }) => nodePath),
     }));
-}
-
-function withMigratedImages(view: ClusterView, stack: string): string[] | undefined {
-  return view
-    .of(DOCKER_ORIGINS)
-    .get(stack)
-    ?.plan?.images.flatMap(({ services, digest }) =>
-      services.filter((name) => {
-        const spec = view.serviceByName(name)?.spec;
-        return (
-          spec && digestOf(spec.task.container.image) === digest && policyOf(spec).data.written.length > 0
-        );
-      }),
-    );
 }
 
 function toPath(stored: StackPath): RecordedPath {

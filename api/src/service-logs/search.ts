@@ -89,7 +89,7 @@ export class LogSearch {
     }
   }
 
-  /** Nodes also send the lines of containers that are about to be removed, and 0.7.0 those of all retained logs. */
+  /** Nodes also send the lines of containers that are about to be removed. */
   async #ofListedTasks(batch: [LogLine, LogSource][]): Promise<[LogLine, string][]> {
     const lines: [LogLine, string][] = [];
     for (const [line, source] of batch) {

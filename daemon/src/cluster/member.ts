@@ -282,7 +282,6 @@ export class Member {
     });
     serveNodeServices(this.#dependencies, {
       server: this.#server,
-      nodeId: this.identity.current().nodeId,
       dataPathAddr: this.state.addresses.dataPath,
       worker,
       highMemory: this.#highMemory,

@@ -16,7 +16,6 @@ import { serveSecretDrivers } from "./secret-drivers.ts";
 
 interface RunningNode {
   server: ClusterServer;
-  nodeId: string;
   dataPathAddr: string;
   worker: Worker;
   highMemory: HighMemory;
@@ -27,14 +26,14 @@ interface RunningNode {
 /** Registers the gRPC services that every node offers to the rest of the cluster. */
 export function serveNodeServices(
   { engine, taskApi, proxy, auditLog, dataRoot, processId, clock, logger }: NodeDependencies,
-  { server, nodeId, dataPathAddr, worker, highMemory, manager, signal }: RunningNode,
+  { server, dataPathAddr, worker, highMemory, manager, signal }: RunningNode,
 ): void {
   const containerOf: Worker["containerOf"] = (taskId) => worker.containerOf(taskId);
   const managers = [NodeRole.NODE_ROLE_MANAGER];
   server.add(
     NodeStreamsService,
-    nodeStreams(engine, nodeId, containerOf, logger, (id) => taskApi.open(id)),
-    { logs: managers, searchLogs: managers, api: managers },
+    nodeStreams(engine, containerOf, logger, (id) => taskApi.open(id)),
+    { searchLogs: managers, api: managers },
   );
   serveSecretDrivers(server, engine, async () => {
     const running = manager();

@@ -46,16 +46,16 @@ export interface ProcessStatus {
   hasBalancer: boolean;
   ports: { port: number; error: string }[];
   routes: RouteMetrics[];
-  /** This node's tasks, once for each port that has had requests. A proxy of 0.7.0 omits them. */
-  tasks?: ({ id: string } & ResponseMetrics)[];
+  /** This node's tasks, once for each port that has had requests. */
+  tasks: ({ id: string } & ResponseMetrics)[];
   /** The ids of the tasks that get no requests, because they fail. */
-  ejected?: string[];
+  ejected: string[];
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
   /** Request counts of the tasks of services on probation. */
   visits: ({ id: string } & Visits)[];
-  /** Request counts of the services that have a canary. A proxy of 0.7.0 omits them. */
-  canaries?: { id: string; serviceId: string; counts: CanaryCounts }[];
+  /** Request counts of the services that have a canary. */
+  canaries: { id: string; serviceId: string; counts: CanaryCounts }[];
 }
 
 /** A handle to one running creel-proxy, connected to its control socket. */

@@ -24,15 +24,14 @@ describe("what a manager reports to users", () => {
     server.add(
       NodeStreamsService,
       {
-        logs: (call: { end(): void }) => call.end(),
         searchLogs: (call: ServerWritableStream<SearchLogsRequest, Chunk>) => {
           if (call.getPeer() === deadPeer) return;
-          call.write({ data: Buffer.from(call.getPeer()), raw: false });
+          call.write({ data: Buffer.from(call.getPeer()) });
           call.end();
         },
         api: (call: { end(): void }) => call.end(),
       },
-      { logs: [], searchLogs: [NodeRole.NODE_ROLE_MANAGER], api: [] },
+      { searchLogs: [NodeRole.NODE_ROLE_MANAGER], api: [] },
     );
     const port = await server.listen("127.0.0.1:0");
     agent = new TestAgent(identity, cluster.addrs(), 1, port);

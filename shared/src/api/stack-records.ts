@@ -70,9 +70,7 @@ export interface StackMemory {
   Source?: StackSource;
   Paths: RecordedPath[];
   Sent: SentListing[];
-  /** The services with data that still run the image that they had in Docker. Clients of 0.7.0 keep it. */
-  MigratedImages?: string[];
-  /** The connected nodes that are too old to work with this manager. */
+  /** Always empty. Clients of 0.8.0 read it. */
   OutdatedNodes: string[];
   /** Always true: the managers keep the record, and place tasks by it. */
   Recording: boolean;

@@ -111,7 +111,7 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** Cancels earlier deployments, skips the probation, and does not roll back on failure. */
   Now: Flag,
-  /** Gives the new version this share of the visitors, in percent, until it is promoted. It needs `StackPaths.SupportsCanaries`. */
+  /** Gives the new version this share of the visitors, in percent, until it is promoted. */
   Canary: maybe(PercentSchema),
   /** Rejects the deployment if a setting cannot take effect. */
   Strict: Flag,
@@ -193,9 +193,9 @@ export interface StackPaths {
   Limited?: boolean;
   /** Always true: the manager honours `Strict` in a deployment. */
   SupportsStrict: boolean;
-  /** The manager checks deployments for losses, and honours `AcceptLosses`. */
+  /** Always true: the manager checks deployments for losses, and honours `AcceptLosses`. Clients of 0.8.0 read it. */
   ChecksLosses?: boolean;
-  /** The manager honours `Canary`. An older one would deploy to all visitors. */
+  /** Always true: the manager honours `Canary`. Clients of 0.8.0 read it. */
   SupportsCanaries?: boolean;
   /** The build nodes, in order of preference. `Problem`: why one cannot build now. */
   BuildNodes: { ID: string; Hostname: string; Problem?: string }[];

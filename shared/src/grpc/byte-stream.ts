@@ -2,7 +2,7 @@ import { Duplex, type Readable } from "node:stream";
 
 /** A bidirectional gRPC call whose messages contain bytes, as client or server. */
 export interface ByteCall extends Pick<Readable, "on" | "once" | "pause" | "resume"> {
-  write(message: { data: Buffer; taskId: string; volume: string; raw: boolean }): boolean;
+  write(message: { data: Buffer; taskId: string; volume: string }): boolean;
   end(): unknown;
   cancel?(): void;
 }
@@ -13,7 +13,7 @@ export function byteStream(call: ByteCall): Duplex {
     allowHalfOpen: true,
     read: () => void call.resume(),
     write: (data: Buffer, _encoding, done) => {
-      if (call.write({ data, taskId: "", volume: "", raw: true })) done();
+      if (call.write({ data, taskId: "", volume: "" })) done();
       else call.once("drain", done);
     },
     final: (done) => {

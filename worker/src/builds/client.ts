@@ -148,7 +148,7 @@ export class BuildNodeClient {
       server.close();
       if (hasFailed(this.#channel)) return void socket.destroy();
       const call = this.#channel.attach();
-      call.write({ data: Buffer.from(remotePath), raw: true });
+      call.write({ data: Buffer.from(remotePath) });
       join(byteStream(call), socket);
     });
     await once(server.listen({ path, signal: AbortSignal.timeout(SOCKET_TIMEOUT_MS) }), "listening");

@@ -51,8 +51,6 @@ function listCall(calls: <S>(service: Service) => PromiseClient<S>): PromiseClie
 /** Connects to the creel-engine that listens on the UNIX socket `socket`; reconnects automatically. */
 export function connectEngine(socket: string): EngineClient {
   const channel = new Channel(`unix:${socket}`, credentials.createInsecure(), {
-    // without this name, the engine of 0.7.0 changes the ingress network for a downgrade when it stops
-    "grpc.primary_user_agent": "creeld",
     "grpc.initial_reconnect_backoff_ms": 50,
     "grpc.max_reconnect_backoff_ms": 200,
     // the engine is trusted, and some of its replies have no limit

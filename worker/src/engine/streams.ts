@@ -1,22 +1,13 @@
 import { connect, type Socket } from "node:net";
 import { addAbortSignal, type Duplex } from "node:stream";
-import { CreelError, type Logger, messageOf, toGrpc, unless } from "@creel/shared";
+import { CreelError, type Logger, toGrpc } from "@creel/shared";
 import { byteStream } from "@creel/shared/byte-stream";
-import type {
-  Chunk,
-  NodeStreamsServer,
-  TaskApiChunk,
-  TaskLogsRequest,
-} from "@creel/shared/gen/cluster/v1/control.ts";
-import { LogRecord, SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
+import type { Chunk, NodeStreamsServer, TaskApiChunk } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { SearchLogsRequest } from "@creel/shared/gen/engine/v1/logs.ts";
 import { firstOf } from "@creel/shared/streams";
-import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { EngineClient } from "./client.ts";
 import { CopyContainers } from "./copy-containers.ts";
-import { framesOf } from "./frames.ts";
-
-const FRAME_HEADER = 8;
 
 /**
  * The gRPC service from which managers read the logs of this node's tasks, and through which they reach this node's REST API
@@ -24,7 +15,6 @@ const FRAME_HEADER = 8;
  */
 export function nodeStreams(
   client: EngineClient,
-  nodeId: string,
   containerOf: (taskId: string) => string | undefined,
   logger: Logger,
   openApi: (container: string) => Promise<Duplex>,
@@ -65,19 +55,6 @@ export function nodeStreams(
           (error: unknown) => call.emit("error", toGrpc(error)),
         );
     },
-    logs(call) {
-      sendLogs(client, nodeId, containerOf, call).then(
-        () => call.end(),
-        (error: unknown) => {
-          logger.debug(
-            { task: call.request.taskId, error: messageOf(error) },
-            "could not send a task's logs",
-          );
-          // destroying the stream would send no status, and the manager would wait for ever
-          call.emit("error", toGrpc(error));
-        },
-      );
-    },
   };
 }
 
@@ -111,66 +88,18 @@ export function join(a: Duplex, b: Duplex): void {
   }
 }
 
-/** Answers managers of 0.7.0, which ask for each task separately. */
-async function sendLogs(
-  client: EngineClient,
-  nodeId: string,
-  containerOf: (taskId: string) => string | undefined,
-  call: ServerWritableStream<TaskLogsRequest, Chunk>,
-): Promise<void> {
-  const { taskId, options } = call.request;
-  const id = containerOf(taskId) ?? (await findContainer(client, taskId));
-  if (options === undefined) return;
-  const reply = id && (await client.containers.logs({ ...options, id }).catch(unless("no_such_container")));
-  if (reply && ((await relay(reply, call)) > 0 || call.cancelled || containerOf(taskId) === id)) return;
-  // The log moves to the retained logs when the container is removed or reused, which can happen during this request.
-  const tail = options.tail < 0 ? undefined : options.tail;
-  const search = SearchLogsRequest.fromPartial({
-    ...options,
-    nodeId,
-    selectors: [{ taskId }],
-    tail,
-    follow: false,
-  });
-  await relayLines((await client.containers.searchLogs(search)).socket, call);
-}
-
-/** Sends the lines that a search has found, in the format of a container's log with timestamps. */
-async function relayLines(path: string, call: ServerWritableStream<unknown, Chunk>): Promise<void> {
-  const cancelled = new AbortController();
-  call.on("cancelled", () => cancelled.abort());
-  let pieces: Buffer[] = [];
-  for await (const [stream, piece, isLast] of framesOf(path, cancelled.signal)) {
-    if (call.cancelled) return;
-    if (stream !== LogRecord.LOG_RECORD_STDOUT && stream !== LogRecord.LOG_RECORD_STDERR) continue;
-    pieces.push(piece);
-    if (!isLast) continue;
-    const data = Buffer.concat([Buffer.alloc(FRAME_HEADER), ...pieces]);
-    data.writeUInt8(stream, 0);
-    data.writeUInt32BE(data.length - FRAME_HEADER, 4);
-    pieces = [];
-    if (!call.write({ data, raw: false })) await firstOf(call, ["drain", "cancelled", "close"]);
-  }
-}
-
-/** Sends what the engine writes to a socket, and returns the number of bytes. */
+/** Sends what the engine writes to a socket. */
 async function relay(
-  { socket: path, raw }: { socket: string; raw: boolean },
+  { socket: path }: { socket: string },
   call: ServerWritableStream<unknown, Chunk>,
-): Promise<number> {
+): Promise<void> {
   const socket = await open(path);
   call.on("cancelled", () => socket.destroy());
   if (call.cancelled) socket.destroy();
   for await (const data of socket) {
-    if (!call.write({ data: data as Buffer, raw })) await firstOf(call, ["drain", "cancelled", "close"]);
+    if (!call.write({ data: data as Buffer })) await firstOf(call, ["drain", "cancelled", "close"]);
     if (call.cancelled) break;
   }
-  return socket.bytesRead;
-}
-
-async function findContainer(client: EngineClient, taskId: string): Promise<string | undefined> {
-  const { containers } = await client.containers.list({ all: true, labels: { [TASK_LABEL]: taskId } });
-  return containers[0]?.id;
 }
 
 function open(path: string): Promise<Socket> {

@@ -201,8 +201,6 @@ export class Session {
     this.#acceptTimeoutMs = Math.min(MAX_ACCEPT_TIMEOUT_MS, this.#acceptTimeoutMs * 2);
     const end = await stream.run({
       protocol: PROTOCOL,
-      takesBackendChanges: true,
-      takesPages: true,
       description,
       dataPathAddr,
       engineInstance: instance,

@@ -5,10 +5,10 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { readInput, readTextFile, writeArchive } from "../../options/files.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { readKey } from "../swarm/lock.ts";
 import {
   checkRestoringOptions,
-  knowsRestoringOptions,
   printAccess,
   type RestoringOptions,
   rehearsalText,
@@ -73,7 +73,7 @@ async function restoreCluster(context: Context, path: string, o: RestoreOptions)
   const headers: Record<string, string> = isLocked(data) ? { "x-unlock-key": await readKey() } : {};
   if (passwordFile !== undefined)
     headers["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
-  if (rehearse) await knowsRestoringOptions(client, o);
+  if (rehearse) await requireSupportedRelease(client);
   const { NodeID } = await client
     .with(headers)
     .call(rehearse ? "POST /creel/rehearse" : "POST /creel/restore", { query, body: Readable.from(data) });

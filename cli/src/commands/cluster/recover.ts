@@ -14,6 +14,7 @@ import type { Report } from "../../machines/progress.ts";
 import { readTextFile } from "../../options/files.ts";
 import { wholeSeconds } from "../../output/format.ts";
 import type { Client } from "../../rest/client.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { NODE_SOCKET, quote } from "../../ssh/target.ts";
 import { ACCEPT_LOSS, restoreLost } from "../backup/restore.ts";
 import { type CredentialOptions, credentialOptions, credentialsOf } from "../backup/settings.ts";
@@ -21,7 +22,6 @@ import { type CreateOptions, clusterArguments, provisionCluster } from "./create
 import { requireOriginalGone } from "./original-cluster.ts";
 import {
   checkRestoringOptions,
-  knowsRestoringOptions,
   printAccess,
   type RestoringOptions,
   rehearsalText,
@@ -88,11 +88,10 @@ async function recoverCluster(context: Context, name: string, machines: string[]
     replacesContext: !o.rehearse,
     becomesCurrent: !o.rehearse,
     async init(first, report, knownId) {
+      await requireSupportedRelease(first.machine.client);
       const flags = o.rehearse ? ["--rehearse"] : [];
-      if (await knowsRestoringOptions(first.machine.client, o)) {
-        if (o.allowOutgoing) flags.push("--allow-outgoing");
-        if (o.force) flags.push("--force");
-      }
+      if (o.allowOutgoing) flags.push("--allow-outgoing");
+      if (o.force) flags.push("--force");
       report("reading the repository");
       const problem = resticProblem(
         await withRestic(first.machine, repository, "run restic", "restic version"),

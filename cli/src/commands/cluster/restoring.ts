@@ -7,9 +7,6 @@ import { DaemonError } from "../../error.ts";
 import { plural } from "../../output/format.ts";
 import type { Client } from "../../rest/client.ts";
 
-/** The first release whose rehearsals block outgoing traffic. */
-const ISOLATING_RELEASE = "0.8.0";
-
 export interface RestoringOptions {
   rehearse?: boolean;
   allowOutgoing?: boolean;
@@ -30,16 +27,6 @@ export function restoringOptions(command: Command): Command {
 /** Throws if the options contradict each other. */
 export function checkRestoringOptions({ rehearse, allowOutgoing }: RestoringOptions): void {
   if (allowOutgoing && !rehearse) throw invalid("--allow-outgoing needs --rehearse");
-}
-
-/** Whether the daemon knows `--allow-outgoing` and `--force`. Throws if it does not, and would run a rehearsal unprotected. */
-export async function knowsRestoringOptions(client: Client, o: RestoringOptions): Promise<boolean> {
-  const { Name, ServerVersion } = await client.call("GET /info");
-  if (ServerVersion.localeCompare(ISOLATING_RELEASE, "en", { numeric: true }) >= 0) return true;
-  if (!o.rehearse || o.allowOutgoing) return false;
-  throw invalid(
-    `${Name} runs Creel ${ServerVersion}, which cannot block a rehearsal's outgoing traffic: upgrade it, or add --allow-outgoing`,
-  );
 }
 
 /** What a rehearsal does not do. */

@@ -1,4 +1,5 @@
 // `creel stack rollback`
+
 import type { DeployResponse, RollbackBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
@@ -7,6 +8,7 @@ import type { Context } from "../../context.ts";
 import { Exit, hasStatus } from "../../error.ts";
 import { type DryRunOptions, dryRunOption } from "../../options/dry-run.ts";
 import { prompt } from "../../prompt.ts";
+import { requireSupportedRelease } from "../../rest/release.ts";
 import { waitOptions } from "../service/wait.ts";
 import { author } from "./author.ts";
 import { changeLine } from "./changes.ts";
@@ -106,13 +108,7 @@ async function rollBack(
   o: RollbackOptions & { outcome: Outcome },
 ): Promise<void> {
   o.outcome.stack = name;
-  if (o.values === "keep") {
-    const request = { params: { name }, body: { Paths: [] } };
-    if (!(await context.client.call("POST /creel/stacks/:name/paths", request)).ChecksLosses)
-      throw invalid(
-        "the manager runs an older release, which always restores the old values: see creel cluster upgrade",
-      );
-  }
+  if (o.values === "keep") await requireSupportedRelease(context.client);
   const { Deployment, New, Rollback, Warnings } = await start(context, name, {
     ...choicesOf(number, o),
     Timeout: o.timeout,

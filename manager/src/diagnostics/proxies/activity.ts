@@ -25,9 +25,9 @@ export interface Activity {
 
 /** The result of polling all nodes once. */
 export interface ActivityReading {
-  /** Whether every node that is not down responded with complete counts. */
+  /** Whether every node that is not down responded. */
   isComplete: boolean;
-  /** Nodes that did not respond, or whose counts are incomplete. */
+  /** Nodes that did not respond. */
   silentNodes: Node[];
   /** By service id. Omits services that no proxy knows. */
   services: Map<string, Activity>;
@@ -49,7 +49,7 @@ export class ProxyActivity {
       const activity = aggregateActivity(id, samples);
       if (activity) services.set(id, activity);
     }
-    const silentNodes = samples.filter(({ value }) => !value?.isComplete).map(({ node }) => node);
+    const silentNodes = samples.filter(({ value }) => !value).map(({ node }) => node);
     return { isComplete: silentNodes.length === 0, silentNodes, services };
   }
 }
@@ -63,7 +63,7 @@ function aggregateActivity(id: string, samples: Sample<ActivityReport>[]): Activ
   });
   const [first] = counts;
   if (!first) return undefined;
-  const isComplete = counts.length === samples.length && samples.every(({ value }) => value?.isComplete);
+  const isComplete = counts.length === samples.length;
   const isQuiet = ({ inFlight, relayed, sleep, isDemanded }: ServiceActivity): boolean =>
     inFlight + relayed === 0 && sleep === first.sleep && !isDemanded;
   return {

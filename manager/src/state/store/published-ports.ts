@@ -63,8 +63,8 @@ export function findPortClash(
 }
 
 /**
- * Whether a port's number counts as taken on all addresses. 0.7.0 applies entries by this rule, so it holds for old logs and until
- * the cluster has a stored version. Level 6 introduced one number on several addresses.
+ * Whether a port's number counts as taken on all addresses. 0.7.0 applies entries by this rule, so it holds for the logs of a
+ * cluster that has no stored version. Level 6 introduced one number on several addresses.
  */
 function comparesNumbers(view: NodesOfCluster): boolean {
   if (view.cluster()?.featureLevel !== undefined) return false;

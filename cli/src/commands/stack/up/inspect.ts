@@ -1,7 +1,5 @@
 import { hostname } from "node:os";
 import type { StackPaths } from "@creel/shared/api/stacks";
-import { invalid } from "@creel/shared/errors";
-import { tooOldError } from "@creel/shared/version";
 import { clusterName } from "../../../compose/convert/names.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
 import { joinedBy } from "../../../compose/dependencies.ts";
@@ -62,14 +60,6 @@ export async function inspect(
   const heading = headingOf(name, await requests.cluster, source);
   const printsHeading = o.isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (printsHeading) (o.isPlan ? context.print : context.warn)(heading);
-  if (o.canary !== undefined && !paths.SupportsCanaries)
-    throw invalid(
-      "the manager runs an older release, which would ignore --canary and deploy to all visitors: see creel cluster upgrade",
-    );
-  if (!paths.ChecksLosses)
-    context.warn(
-      "WARNING: the manager runs an older release, which does not check deployments for losses and ignores --accept-loss: see creel cluster upgrade",
-    );
   if (!o.isPlan) await openPreview(context, name, stack);
 
   const takeover = o.fromDocker ? await inspectDocker(context, name, stack, o) : undefined;
@@ -109,7 +99,7 @@ export async function inspectServices(
   return { objects, paths, resolvedPaths, foreign, takeover, buildNodes: found.paths.BuildNodes };
 }
 
-/** Queries which of the stack's bind mount paths exist on the nodes. `Others` keeps only this project's stacks. Throws if a node is too old. */
+/** Queries which of the stack's bind mount paths exist on the nodes. `Others` keeps only this project's stacks. Throws if the manager is too old. */
 export async function queryNodePaths(
   context: Context,
   name: string,
@@ -123,7 +113,6 @@ export async function queryNodePaths(
   const request =
     withoutPaths && Paths.length === 0 ? withoutPaths : fetchStackPaths(context.client, name, Paths);
   const found = await request.catch((error: unknown) => explainNoManager(context, error));
-  if (found.Memory.OutdatedNodes.length > 0) throw tooOldError(found.Memory.OutdatedNodes);
   const { project, preview, shared = [] } = context.environment ?? {};
   const Others = found.Others?.filter(
     ({ Project, Folders }) =>

@@ -32,8 +32,8 @@ export async function removeData(access: StepAccess, view: StoreView, copy: Kept
 }
 
 /**
- * Gives a kept volume a name that no service mounts, and the label by which it is discovered. It uses the step of an undo, which
- * nodes of 0.7.0 have too. An empty volume stays under the old name if a stopped container mounts it.
+ * Gives a kept volume a name that no service mounts, and the label by which it is discovered. An empty volume stays
+ * under the old name if a stopped container mounts it.
  */
 export async function setAside(
   { peers, signal }: StepAccess,

@@ -29,8 +29,7 @@ export function grpcProbeClient(io: SamplerDependencies): ProbeClient {
   return {
     async probe(node, taskId, check, count) {
       if (!canProbeTasks(node)) return [];
-      const request = { taskId, check, count, stopsAtError: true };
-      return (await call(node, (calls) => calls.ask(request)))?.answers ?? [];
+      return (await call(node, (calls) => calls.ask({ taskId, check, count })))?.answers ?? [];
     },
     countVisits: async (node) => node && (await sampleProxies(io, VISIT_COUNTER, [node]))[0]?.value,
     countCanary: (nodes, canaryId) => readCanaryTraffic(io, nodes, canaryId),
