@@ -3,12 +3,13 @@
 // choose a part of the quick tier. `--oldest` begins with the long stages that have gone longest without a pass, for `--minutes N`.
 import { randomInt } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { availableParallelism } from "node:os";
+import { availableParallelism, constants } from "node:os";
 import { join } from "node:path";
 import "./src/servers.ts";
 import { failuresIn, uncheckedIn } from "./src/results.ts";
 import { root } from "./src/root.ts";
 import { whyUnavailable } from "./src/testing/availability.ts";
+import { cleanUpAtExit } from "./src/testing/exit.ts";
 import { fitsInTime, oldestFirst } from "./src/testing/history.ts";
 import { currentCheckout, HISTORY_FILE, Recorder, readHistory } from "./src/testing/history-file.ts";
 import { batchesOf, runStage, type StageResult, schedule } from "./src/testing/run.ts";
@@ -32,8 +33,10 @@ if (args.includes("--list")) {
 const noContainers = process.env.CREEL_TEST_NO_CONTAINERS;
 const { stages, skipped } = withoutSkipped(selected, whyUnavailable, noContainers);
 const sandbox = new Sandbox(tier !== "unit" && !noContainers);
+if (stages.some((stage) => stage.root) && process.env.CREEL_KEEP === undefined) cleanUpAtExit();
 process.on("exit", () => sandbox.remove());
-process.on("SIGINT", () => process.exit(130));
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+  process.on(signal, () => process.exit(128 + constants.signals[signal]));
 
 process.env.CREEL_TEST_SEED ||= String(tier === "long" ? randomInt(1, 1e9) : 1);
 process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules/.creel/compile-cache-tests");

@@ -1,18 +1,25 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmdirSync, rmSync } from "node:fs";
+import { once } from "node:events";
+import { globSync, mkdtempSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Lab } from "../../tools/src/lab/lab.ts";
+import { startTimeOf } from "../../tools/src/lab/state.ts";
 import { root } from "../../tools/src/root.ts";
+import { rustHomes } from "../../tools/src/setup/sudo.mjs";
 import { program } from "../src/clients/cli.ts";
 import { Reader, stepsOf, suggestedCommands } from "../src/clients/tutorial.ts";
-import { assertNothingLeft } from "../src/inspect/lab-leaks.ts";
+import { assertNothingLeft, tracesOf } from "../src/inspect/lab-leaks.ts";
 import { until } from "../src/wait.ts";
 
 const node = join(root, "node_modules/.bin/node");
 const setup = join(root, "tools/setup.mjs");
+/** A run within this one has the same tier and area, so that setup keeps the programs that the other tests use, and installs nothing. */
+const TIER = process.env.CREEL_TEST_LONG ? ["--long"] : [];
+const SHORT_RUN = [...TIER, "test/lab.test"];
 
-describe("the README's first command", () => {
+describe("the README's commands", () => {
   /** Asserts that the lab named in `output` has left nothing behind. */
   const nothingLeft = (output: string) => {
     const [, dir] = /lab of three nodes in (\S+)/.exec(output)!;
@@ -27,6 +34,8 @@ describe("the README's first command", () => {
       ...process.env,
       TMPDIR: mkdtempSync(join(tmpdir(), "ce-")),
       DOCKER_CONFIG: join(home, ".docker"),
+      // Otherwise npm asks its registry for a newer version of itself.
+      npm_config_update_notifier: "false",
     };
   });
   afterEach(() => {
@@ -46,36 +55,68 @@ describe("the README's first command", () => {
     await nothingLeft(result.stdout);
   });
 
-  it("npm start: runs until Ctrl-C, and the README's and its own examples work in its lab [main]", async () => {
-    const reader = new Reader(home);
-    const child = spawn(node, [setup, "start"], { env, stdio: ["ignore", "pipe", "pipe"] });
-    let output = "";
-    child.stdout.on("data", (chunk) => (output += chunk));
-    child.stderr.on("data", (chunk) => (output += chunk));
-    const closed = new Promise<number | null>((resolve) => child.on("close", resolve));
+  it("the README's commands and those of npm start work in one shell, and so does npm test after them [main]", async () => {
+    const readme = readFileSync(join(root, "README.md"), "utf8");
+    const [start, test] = readme.match(/(?<=^ {4})npm \w+/gm) ?? [];
+    const reader = new Reader(home, { ...env, ...rustHomes() });
+    reader.replacements.set("hello.yaml", join(home, "hello.yaml"));
+    const succeed = async (commands: string) => {
+      const { code, output } = await reader.type(commands);
+      assert.equal(code, 0, `${commands}\n${output}`);
+      return output;
+    };
+    const passTests = async () =>
+      assert.match(await succeed(`${test} -- ${SHORT_RUN.join(" ")}`), /^1 passed, 0 failed$/m);
+    const log = join(home, "start.log");
+    const output = () => readFileSync(log, "utf8");
+    // With job control, the demo has a process group of its own, as in a terminal.
+    await succeed(`cd "${root}"; : > ${log}; set -m; ${start} >> ${log} 2>&1 & demo=$!; set +m`);
+    let stopped: { code: number };
     try {
       await until(
         "the live table",
-        async () => /requests in the last seconds, 0 failed/.test(output),
+        async () => /requests in the last seconds, 0 failed/.test(output()),
         90_000,
       );
-      assert.match(
-        program("docker", ["--context", "lab", "service", "ls"], { env }).stdout,
-        /whoami +replicated +6\/6/,
-      );
+      assert.match(await succeed("docker --context lab service ls"), /whoami +replicated +6\/6/);
+      await passTests();
       const steps = stepsOf("lab", "README.md");
       assert.equal(steps.length, 4);
       for (const step of steps) await reader.follow(step);
-      const suggested = await reader.type(suggestedCommands(output));
-      assert.equal(suggested.code, 0, suggested.output);
-      assert.match(suggested.output, /node2 +Ready.*task: whoami\./s);
+      assert.match(await succeed(suggestedCommands(output())), /node2 +Ready.*task: whoami\./s);
+      await passTests();
     } finally {
+      stopped = await reader.type("kill -INT -- -$demo; wait $demo");
       reader.close();
-      child.kill("SIGINT");
     }
-    assert.equal(await closed, 0, output);
-    await nothingLeft(output);
+    assert.equal(stopped.code, 0, output());
+    await nothingLeft(output());
   });
+
+  for (const [signal, code, target] of [
+    ["SIGINT", 130, "its process group, as by Ctrl-C"],
+    ["SIGTERM", 143, "itself alone"],
+  ] as const)
+    it(`npm test: leaves no lab and no stage after ${signal} to ${target}`, async () => {
+      const hooks = join(home, "hooks.mjs");
+      const hold = `console.log("held", process.pid); return new Promise(() => {})`;
+      writeFileSync(hooks, `export const mochaHooks = { afterEach() { ${hold}; } };`);
+      const child = spawn(node, [setup, "test", ...SHORT_RUN], {
+        env: { ...env, MOCHA_OPTIONS: `--require ${hooks}` },
+        detached: true,
+      });
+      let output = "";
+      for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
+      const closed = once(child, "close");
+      const stage = Number(await until("the test", async () => /^held (\d+)/m.exec(output)?.[1], 90_000));
+      const [dir] = globSync(join(env.TMPDIR!, "ce-*"));
+      const traces = tracesOf(Lab.open(dir!));
+      process.kill(signal === "SIGINT" ? -child.pid! : child.pid!, signal);
+      assert.deepEqual(await closed, [code, null], output);
+      assert.equal(startTimeOf(stage), undefined);
+      assert.deepEqual(readdirSync(env.TMPDIR!), []);
+      await assertNothingLeft(traces);
+    });
 
   it("npm start | head: everything is removed [long]", async () => {
     const result = program("bash", ["-c", '"$0" "$1" start | head -n 2', node, setup], { env });
@@ -107,9 +148,7 @@ describe("the README's commands without privileges", () => {
   });
 
   it("npm test runs what it can, and reports the rest as skipped [main]", () => {
-    // The same tier and area, so that setup keeps the programs that the other tests are using, and installs nothing.
-    const tier = process.env.CREEL_TEST_LONG ? ["--long"] : [];
-    const { code, stdout, stderr } = asInDocker("test", ...tier, "rustfmt", "test/wait.test");
+    const { code, stdout, stderr } = asInDocker("test", ...TIER, "rustfmt", "test/wait.test");
     assert.equal(code, 0, stdout + stderr);
     assert.match(
       stdout,

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Lab } from "../../tools/src/lab/lab.ts";
 import { debianPackage } from "../../tools/src/lab/servers/package.ts";
+import { root } from "../../tools/src/root.ts";
 import { Reader, stepsOf, tutorialImages } from "../src/clients/tutorial.ts";
 import { startDnsServer } from "../src/lab/dns.ts";
 import { takeOffline } from "../src/lab/offline.ts";
@@ -25,8 +26,8 @@ describe("the tutorial", () => {
   let home: string;
   const readers: Reader[] = [];
 
-  function newReader(path?: string): Reader {
-    const reader = new Reader(home, path);
+  function newReader(path = process.env.PATH): Reader {
+    const reader = new Reader(home, { PATH: `${root}/bin:${root}/node_modules/.bin:${path}` });
     readers.push(reader);
     reader.replacements.set("/var/tmp/demo-backups", join(dir, "backups"));
     return reader;

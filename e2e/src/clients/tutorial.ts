@@ -75,13 +75,15 @@ export class Reader {
   /** Maps texts on the page to what the reader types instead. */
   readonly replacements = new Map<string, string>();
 
-  constructor(home: string, path = process.env.PATH) {
+  /** The shell has `variables`, such as its PATH, and none of this process's. */
+  constructor(home: string, variables: NodeJS.ProcessEnv) {
     this.#home = home;
-    const env = { HOME: home, PATH: `${root}/bin:${root}/node_modules/.bin:${path}`, CREEL_PROBATION: "1s" };
+    const env = { ...variables, HOME: home, CREEL_PROBATION: "1s", CREEL_TEST_RUN: process.env.CREEL_TEST_RUN };
     this.#bash = spawn("bash", ["--norc"], { cwd: home, env, detached: true });
     this.#statuses = createInterface(this.#bash.stdout)[Symbol.asyncIterator]();
     // so that no command reaches a daemon of this machine before the page has chosen a cluster
-    const nowhere = `creel context create none --docker host=unix://${home}/.none && creel context use none`;
+    const context = `"${root}/bin/creel" context`;
+    const nowhere = `${context} create none --docker host=unix://${home}/.none && ${context} use none`;
     this.#bash.stdin.write(`set -o pipefail; { ${nowhere}; } > /dev/null || exit\n`);
   }
 

@@ -22,6 +22,7 @@ import {
   startTimeOf,
   writeState,
 } from "./state.ts";
+import { recordLab } from "./test-run.ts";
 
 /** The kernel limits paths of UNIX sockets to 107 characters, and `/node200/creel.sock` is added to the folder. */
 const MAX_DIR_LENGTH = 80;
@@ -89,6 +90,7 @@ export class Lab {
     }
     checkNeighbourTable(options.nodes);
     const id = randomBytes(3).toString("hex");
+    recordLab(id, dir);
     const lab = new this(dir, { id, bridge: `lab-${id}`, network: NO_PROCESS, prefix: "", nodes: [] });
     try {
       await lab.#make(options);
@@ -480,7 +482,7 @@ function checkNeighbourTable(nodes: number): void {
 }
 
 /** Kills the processes that `find` returns until it returns none. */
-async function killAll(find: () => number[]): Promise<void> {
+export async function killAll(find: () => number[]): Promise<void> {
   for (let wait = 0; ; wait++) {
     const found = find();
     if (found.length === 0) return;

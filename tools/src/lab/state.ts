@@ -63,14 +63,14 @@ export function isUp(process: LabProcess): boolean {
   return process.pid !== 0 && startTimeOf(process.pid) === process.startTime;
 }
 
-/** The ids of the processes whose command line matches. */
-function processesWhere(fits: (words: string[]) => boolean): number[] {
+/** The ids of the processes whose command line or environment matches. */
+export function processesWhere(file: "cmdline" | "environ", fits: (words: string[]) => boolean): number[] {
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .map(Number)
     .filter((pid) => {
       try {
-        return fits(readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0"));
+        return fits(readFileSync(`/proc/${pid}/${file}`, "utf8").split("\0"));
       } catch {
         return false;
       }
@@ -79,12 +79,12 @@ function processesWhere(fits: (words: string[]) => boolean): number[] {
 
 /** Processes that create a host on this bridge, or are its init, including those that no state file names. */
 export function hostProcesses(bridge: string): number[] {
-  return processesWhere((words) => words[1] === "host" && words[words.indexOf("--bridge") + 1] === bridge);
+  return processesWhere("cmdline", (words) => words[1] === "host" && words[words.indexOf("--bridge") + 1] === bridge);
 }
 
 /**
  * Processes that create the network of this bridge, or hold its namespace, including those that no state file names.
  */
 export function networkProcesses(bridge: string): number[] {
-  return processesWhere((words) => words[1] === "network" && words[2] === "add" && words[3] === bridge);
+  return processesWhere("cmdline", (words) => words[1] === "network" && words[2] === "add" && words[3] === bridge);
 }

@@ -15,6 +15,7 @@ import { basename, isAbsolute, join } from "node:path";
 import { removeTreeSync } from "../../../shared/src/host/remove-tree.ts";
 import { MEMORY_DIR } from "../lab/lab.ts";
 import { root } from "../root.ts";
+import { LINTERS, UNPACKED, WRAPPERS } from "../servers.ts";
 import { asRoot, isRoot, rootPath, rustHomes } from "../setup/sudo.mjs";
 import type { PackageName } from "./packages.ts";
 import { declaredPrograms } from "./programs.ts";
@@ -27,11 +28,22 @@ const MOUNT_OVERLAYS = `while [ "$1" != -- ]; do mount -t overlay -o "lowerdir=$
 /** Makes a stage that needs root without declaring it fail for root too. Root still reaches the files of any checkout. */
 const WITHOUT_PRIVILEGES = ["setpriv", "--inh-caps=-all", "--bounding-set=-all,+dac_override,+fowner"];
 
+const isWithin = (dir: string, parent: string): boolean => `${dir}/`.startsWith(`${parent}/`);
+
+/** Whether a directory has the checkout's own files, as bin does, and not programs that setup has installed for tests. */
+const isOwn = (dir: string): boolean =>
+  isWithin(dir, root) &&
+  ![UNPACKED, WRAPPERS, LINTERS, join(root, "node_modules")].some((parent) => isWithin(dir, parent));
+
+/** The PATH of stages, which is the same whether or not the user has added Creel's programs. Tests call those by their paths. */
+const stagePath = (): string[] =>
+  rootPath()
+    .split(":")
+    .filter((dir) => isAbsolute(dir) && existsSync(dir) && !isOwn(realpathSync(dir)));
+
 /** The directories of the PATH, without those that setup fills from the lock file. */
 function programDirectories(): string[] {
-  const dirs = rootPath()
-    .split(":")
-    .filter((dir) => isAbsolute(dir) && existsSync(dir) && !dir.includes("/node_modules/"));
+  const dirs = stagePath().filter((dir) => !dir.includes("/node_modules/"));
   return [...new Set(dirs.map((dir) => realpathSync(dir)))];
 }
 
@@ -99,7 +111,7 @@ export class Sandbox {
     const overlays = visible ? this.#whiteouts(visible) : [];
     return asRoot(
       ["unshare", "--mount", "sh", "-ec", MOUNT_OVERLAYS, "sh", ...overlays, "--"],
-      rootVariables(),
+      { PATH: stagePath().join(":"), ...rootVariables() },
     );
   }
 
