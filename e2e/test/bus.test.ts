@@ -132,7 +132,7 @@ describe("events, logs and stats on NATS", () => {
     await on().ok("service", "rm", "talk");
   });
 
-  it("have the output of a one-off task only if it is detached [main]", async () => {
+  it("have the output of a one-off task only if it is detached", async () => {
     const server = new NatsServer(fixture.lab, "node1", 4226);
     await server.start();
     await publishTo(`nats://${server.address}`);

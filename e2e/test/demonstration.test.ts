@@ -55,7 +55,7 @@ describe("the README's commands", () => {
     await nothingLeft(result.stdout);
   });
 
-  it("the README's commands and those of npm start work in one shell, and so does npm test after them [main]", async () => {
+  it("the README's commands and those of npm start work in one shell, and so does npm test after them", async () => {
     const readme = readFileSync(join(root, "README.md"), "utf8");
     const [start, test] = readme.match(/(?<=^ {4})npm \w+/gm) ?? [];
     const reader = new Reader(home, { ...env, ...rustHomes() });
@@ -139,7 +139,7 @@ describe("the README's commands without privileges", () => {
   const asInDocker = (...args: string[]) =>
     program("setpriv", [bounds, "--inh-caps=-all", node, setup, ...args]);
 
-  it("name the remedy before they build anything, with the capabilities of a Docker container [main]", () => {
+  it("name the remedy before they build anything, with the capabilities of a Docker container", () => {
     for (const args of [["start"], ["test", "--no-skip"]]) {
       const { code, stderr } = asInDocker(...args);
       assert.equal(code, 1);
@@ -147,7 +147,7 @@ describe("the README's commands without privileges", () => {
     }
   });
 
-  it("npm test runs what it can, and reports the rest as skipped [main]", () => {
+  it("npm test runs what it can, and reports the rest as skipped", () => {
     const { code, stdout, stderr } = asInDocker("test", ...TIER, "rustfmt", "test/wait.test");
     assert.equal(code, 0, stdout + stderr);
     assert.match(

@@ -55,7 +55,7 @@ describe("overlay networks between nodes", () => {
 
   before(() => loadTestImages(fixture.lab));
 
-  it("carry their payload in clear, and encrypted with --opt encrypted [main]", async () => {
+  it("carry their payload in clear, and encrypted with --opt encrypted", async () => {
     await on("node1").ok("network", "create", "-d", "overlay", "--attachable", "clear");
     await on("node1").ok(
       "network",

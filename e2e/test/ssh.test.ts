@@ -59,7 +59,7 @@ describe("ssh:// as the daemon's address", () => {
     await loadEverywhere(lab, [await busyboxImage()]);
   });
 
-  it("carries a container's input, output and exit status in one connection [main]", async () => {
+  it("carries a container's input, output and exit status in one connection", async () => {
     const input = randomBytes(20 << 20);
     hosts.calls();
     const script = "sha256sum; seq 200000 >&2; exit 7";

@@ -29,7 +29,7 @@ describe("POST /build", () => {
   });
   after(() => rmSync(dir, { recursive: true }));
 
-  it("builds for docker without buildx, and finds the steps in the cache afterwards [main]", async () => {
+  it("builds for docker without buildx, and finds the steps in the cache afterwards", async () => {
     const first = await classic.ok("build", "-t", "app:1", dir);
     const steps = [1, 2, 3, 4, 5].map((n) => `Step ${n}/5 : ${DOCKERFILE.split("\n")[n - 1]}`);
     assert.deepEqual(first.match(/^Step .*$/gm), steps);

@@ -93,7 +93,7 @@ function testClients(this: Mocha.Suite, client: (config: string) => NodeJS.Proce
 
   const build = (...args: string[]) => cli.run(["build", ...args], { timeout: 120_000 });
 
-  it("docker build: files, arguments, secrets, and the cache [main]", async () => {
+  it("docker build: files, arguments, secrets, and the cache", async () => {
     const args = ["--secret", "id=token,env=TOKEN", "--build-arg", "WORD=given", "-t", "app:1", dir];
     const first = await build(...args);
     assert.equal(first.code, 0, first.stderr);

@@ -14,7 +14,7 @@ describe("the continuous backup of PostgreSQL", function () {
   this.timeout(900_000);
   const fixture = useLab({ nodes: 2, managers: 1 });
 
-  it("streams the log to another node, and brings a dropped table back [main]", async () => {
+  it("streams the log to another node, and brings a dropped table back", async () => {
     const { lab } = fixture;
     const shop = new Shop(lab);
     takeOffline(lab);

@@ -45,7 +45,7 @@ describe("automatic failover", function () {
   });
   afterEach(() => remove());
 
-  it("stops the old writer while all of Creel's programs hang, and keeps its data [main]", async () => {
+  it("stops the old writer while all of Creel's programs hang, and keeps its data", async () => {
     assert.match(
       await creel(lab).ok("plan", "failure", home),
       /service db: fails over.*data data: loses up to/s,

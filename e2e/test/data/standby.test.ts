@@ -70,7 +70,7 @@ describe("a standby copy", function () {
     return project;
   }
 
-  it("brings a lost node's volumes and folders back without a repository [main]", async () => {
+  it("brings a lost node's volumes and folders back without a repository", async () => {
     const project = await start();
     await project.sh(
       "app",

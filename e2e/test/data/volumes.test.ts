@@ -74,7 +74,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     await operationsEnded(fixture.lab);
   });
 
-  it("a job runs at the times of its schedule and on command, not when it is deployed [main]", async () => {
+  it("a job runs at the times of its schedule and on command, not when it is deployed", async () => {
     const job = (name: string, schedule: string) => [
       "service",
       "create",
@@ -120,7 +120,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     assert.equal(await ok("service", "ps", "-q", "unscheduled"), "");
   });
 
-  it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change [main]", async () => {
+  it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change", async () => {
     const { lab } = fixture;
     // on stop: a change that keeps the size and modification time, and a hard link that becomes a separate file
     const late =
@@ -171,7 +171,7 @@ describe("jobs by schedule, and moves and backups of volumes", () => {
     await ok("node", "update", "--availability", "active", "node2");
   });
 
-  it("a dump counts only if its command succeeds, and is restored by the service's command [main]", async () => {
+  it("a dump counts only if its command succeeds, and is restored by the service's command", async () => {
     const labels = [
       "creel.backup.dump=cat /data/file; ! ls /data/fail",
       "creel.backup.restore=cat > /data/read",

@@ -94,7 +94,7 @@ describe("a Compose project beside Creel", function () {
     return { server, compose, servedBy, laptop: new Project(lab, name).write({ "compose.yaml": file() }) };
   }
 
-  it("is guarded from a plain up, and migrates to Creel and back with all its writes [main]", async () => {
+  it("is guarded from a plain up, and migrates to Creel and back with all its writes", async () => {
     const { server, compose, servedBy, laptop } = await start("shop");
     assert.match(
       await laptop.fails("up", "-f", join(server, "compose.yaml"), "--resolve-image=never"),

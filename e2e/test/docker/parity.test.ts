@@ -57,7 +57,7 @@ describe("a project under Docker Compose and under Creel", function () {
     return [...compose.observed.keys()];
   }
 
-  it("differs only as the manual says after a start and a crash [main]", async () => {
+  it("differs only as the manual says after a start and a crash", async () => {
     await compare("shop", startAndCrash);
   });
 
@@ -74,7 +74,7 @@ describe("a project under Docker Compose and under Creel", function () {
 });
 
 describe("the manual's table of differences from Compose", () => {
-  it("has the rows of the parity test, each with a reason [main]", () => {
+  it("has the rows of the parity test, each with a reason", () => {
     const page = readFileSync(join(root, "docs/migrate/docker-compose.md"), "utf8");
     const table = page.split("| Docker Compose | Creel | Why |\n|---|---|---|\n")[1]?.split("\n\n")[0] ?? "";
     const rows = table.split("\n").map((line) => /^\| (.+) \| .+ \| .+ \|$/.exec(line)?.[1]);

@@ -97,7 +97,7 @@ describe("pull, push and login", () => {
     }
   });
 
-  it("push sends one tag or all tags, which can be pulled again [main]", async () => {
+  it("push sends one tag or all tags, which can be pulled again", async () => {
     await cli.ok("pull", "busybox");
     for (const [name, client] of clients) {
       const repository = `${OPEN}/pushed/by-${name}`;

@@ -59,7 +59,7 @@ describe("creel status and alerts", () => {
     if (Receivers.length > 0) await cli().ok("alert", "rm", ...Receivers.map(({ Name }) => Name));
   });
 
-  it("tests receivers, keeps their URLs secret, and refuses wrong ones [main]", async () => {
+  it("tests receivers, keeps their URLs secret, and refuses wrong ones", async () => {
     assert.match((await cli().fails("alert", "test")).stderr, /no receiver is configured/);
     await add("chat", "--format", "slack");
     await add("moved");
@@ -86,7 +86,7 @@ describe("creel status and alerts", () => {
     assert.match((await cli().fails("alert", "rm", "none")).stderr, /receiver none not found/);
   });
 
-  it("sends email, and neither shows a password nor sends it unencrypted [main]", async () => {
+  it("sends email, and neither shows a password nor sends it unencrypted", async () => {
     const mails: string[] = [];
     let logins = 0;
     const server = new SMTPServer({

@@ -90,7 +90,7 @@ describe("creel dashboard", () => {
     assert.ok(files.every(({ ok }) => ok) && size > 50_000 && size < 200_000, `${size} bytes`);
   });
 
-  it("shows first what is wrong and why, and each view without a finding of axe [main]", async () => {
+  it("shows first what is wrong and why, and each view without a finding of axe", async () => {
     await view("");
     await shows("stuck: 0 of 1 task running");
     await shows(/stuck\.1: 1 of 1 node: .*node\.labels\.disk==ssd/);

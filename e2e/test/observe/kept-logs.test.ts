@@ -49,7 +49,7 @@ describe("logs that outlast their tasks", () => {
     );
   });
 
-  it("are read from all nodes in the order of time, by period and pattern [main]", async () => {
+  it("are read from all nodes in the order of time, by period and pattern", async () => {
     const { admin, lab } = world;
     assert.deepEqual(await logs("web"), RUNS);
     assert.deepEqual(lines(await docker(lab).ok("service", "logs", "--raw", "web")), RUNS.slice(4));

@@ -53,7 +53,7 @@ describe("the usage of a cluster", () => {
     await until("busy has its file", async () => /now/.test(await cli().ok("service", "logs", "busy")));
   });
 
-  it("is listed for each service, task and container of all nodes [main]", async () => {
+  it("is listed for each service, task and container of all nodes", async () => {
     const [busy, web] = await until("busy uses the processor", async () => {
       const rows = await jsonLines("service", "stats");
       return rows[0].CPU > 0.01 && rows[0].CPU < 0.1 && rows;

@@ -130,7 +130,7 @@ describe("the OCI runtime command", () => {
     assert.deepEqual(leftovers(["creel-e2e-life"]), []);
   });
 
-  it("runs a container and returns its exit status [main]", () => {
+  it("runs a container and returns its exit status", () => {
     const made = bundle(["sh", "-c", "echo out; echo err >&2; hostname; exit 7"]);
     const { status, stdout, stderr } = call("run", "-b", made, "short");
     assert.deepEqual([status, stdout, stderr], [7, "out\nbox\n", "err\n"]);

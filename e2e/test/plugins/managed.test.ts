@@ -57,7 +57,7 @@ describe("managed plugins", () => {
     });
   });
 
-  it("go through a registry, with the privileges that the user grants [main]", async () => {
+  it("go through a registry, with the privileges that the user grants", async () => {
     const { lab } = fixture;
     const remote = `${(await TestRegistry.start(lab)).address}/team/disks`;
     const shared = join(lab.dir, "granted");

@@ -95,7 +95,7 @@ describe("certificates from an authority with lifetimes of a day and external ac
     assert.ok(!(await cli().ok("route", "settings")).includes(key));
   });
 
-  it("are ordered for a private name, behind a redirect to HTTPS, and beside a dead address [main]", async () => {
+  it("are ordered for a private name, behind a redirect to HTTPS, and beside a dead address", async () => {
     await addSite("more", "cdn.example.org,two.example.org");
     for (const host of ["shop.internal", "cdn.example.org", "two.example.org"])
       await until(`${host} has the authority's certificate`, () => served(host), 120_000);

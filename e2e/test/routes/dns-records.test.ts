@@ -53,7 +53,7 @@ describe("DNS records that follow the healthy nodes", () => {
     });
     after(() => dns.stop());
 
-    it("take over an apex and a wildcard, and replace only what the admin names [main]", async () => {
+    it("take over an apex and a wildcard, and replace only what the admin names", async () => {
       assert.match(await fails("route dns publish internal"), /no node has a public address/);
       assert.match(await fails("route dns publish --private www.internal"), /is a CNAME for shop\.internal/);
       assert.match(await fails("route dns publish --private internal"), /--replace 192\.0\.2\.1/);

@@ -172,7 +172,7 @@ describe("services that scale by their load", () => {
     await cli.ok("service", "rm", name);
   }
 
-  it("follow requests and reported numbers, lose no request, and keep their number in deployments [main]", async () => {
+  it("follow requests and reported numbers, lose no request, and keep their number in deployments", async () => {
     const results = await Promise.allSettled([followsRequests(fixture.lab), keepsItsNumber(fixture.lab)]);
     for (const result of results) if (result.status === "rejected") throw result.reason;
   });

@@ -11,7 +11,7 @@ import { volumeCases } from "./volumes.ts";
 for (const [name, create] of Object.entries({ random: createRandomTree, real: createRealTree })) {
   for (const driver of ["overlay2", "btrfs", "vfs"]) {
     const isQuick = name === "random" && driver === "overlay2";
-    describe(`a ${name} tree with ${driver}${isQuick ? " [main]" : " [long]"}`, function () {
+    describe(`a ${name} tree with ${driver}${isQuick ? "" : " [long]"}`, function () {
       this.timeout(TIMEOUT_MS);
       const trees = new TreeFixture(create, {
         flags: ["--storage-driver", driver],

@@ -34,7 +34,7 @@ describe("a build node", () => {
     world.admin.ok("node", "update", "--label-rm", "creel.build", "--availability", "active", "node2"),
   );
 
-  it("runs a deployer's builds within their role [main]", async () => {
+  it("runs a deployer's builds within their role", async () => {
     const ci = await world.deployer("builder", "--stack", "built");
     const { code, stderr } = await ci.creel.run([
       "up",

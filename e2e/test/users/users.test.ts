@@ -143,7 +143,7 @@ configs: {settings: {file: ${write("blog/settings", CANARY)}}}
     await fails(anna.docker.fails("service", "scale", "-d", "blog_web=2"), /permission denied/);
   });
 
-  it("lets a deployer build, deploy, scale, roll back, enter and remove their stack [main]", async () => {
+  it("lets a deployer build, deploy, scale, roll back, enter and remove their stack", async () => {
     const app = context("shop", "FROM base\nRUN --mount=type=cache,target=/cache echo built > /version\n");
     await ci.docker.ok("build", "-t", "shop_web", app);
     const stack = write(

@@ -10,6 +10,8 @@ export interface Area {
   paths: string[];
   /** Packages beyond {@link LAB_NEEDS}. */
   needs?: PackageName[];
+  /** Those of `needs` that its tests tagged `[main]` use. A plain `npm test` installs only these. */
+  mainNeeds?: PackageName[];
   /** Additional packages for the long tests. */
   longNeeds?: PackageName[];
 }
@@ -54,16 +56,19 @@ export const AREAS: Record<string, Area> = {
   containers: {
     paths: ["containers", "engine", "security"],
     needs: ["tmux", "rsyslogd", "journalctl", "dnsmasq", "conntrack", "getfattr"],
+    mainNeeds: ["getfattr"],
     longNeeds: [...DOCKERD, "btrfs", "zstd", "pip3"],
   },
   routes: {
     paths: ["routes"],
     needs: ["dnsmasq", "nginx", "haproxy", "htpasswd", "go", "lego", "zstd", "python3"],
+    mainNeeds: ["dnsmasq", "htpasswd"],
     longNeeds: ["chromium", "caddy", "rsync"],
   },
   stacks: {
     paths: ["stacks"],
     needs: [...DATABASE, ...BACKUPS, "dnsmasq"],
+    mainNeeds: [...DATABASE, "dnsmasq"],
     longNeeds: [...DJANGO, ...REGISTRY, "ssh", "tmux", "chromium", "go", "lego"],
   },
   data: {
@@ -86,6 +91,7 @@ export const AREAS: Record<string, Area> = {
   services: {
     paths: ["services", "service"],
     needs: ["dnsmasq"],
+    mainNeeds: ["dnsmasq"],
     longNeeds: ["chromium", "conntrack", "rsync"],
   },
   images: {
@@ -109,7 +115,7 @@ export const AREAS: Record<string, Area> = {
     needs: ["ssh"],
     longNeeds: [...PLUGINS, ...REGISTRY, ...BACKUPS, "sshd", "nginx", "tmux"],
   },
-  cluster: { paths: ["cluster", "swarm", "start", "upgrade"], needs: ["zstd"], longNeeds: ["faketime"] },
+  cluster: { paths: ["cluster", "swarm", "start", "upgrade"], needs: ["zstd"], mainNeeds: ["zstd"], longNeeds: ["faketime"] },
   faults: {
     paths: ["faults", "isolation"],
     needs: ["rsync"],

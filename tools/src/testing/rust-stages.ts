@@ -71,6 +71,6 @@ export function rustStages(isLong: boolean): Stage[] {
       integration,
     ),
     ...(isLong ? [buildkit, references, conntrack] : []),
-    cargo("clippy", ["clippy", ...options, "--all-targets", "--", "-D", "warnings"]),
+    cargo("clippy", ["clippy", ...options, "--all-targets", "--", "-D", "warnings"], { rest: true }),
   ];
 }

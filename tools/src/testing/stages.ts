@@ -80,7 +80,7 @@ function endToEndTests(tier: Tier, part: Part): Stage[] {
     rest: [...MOCHA, "--fgrep", MAIN_TAG, "--invert"],
     all: MOCHA,
   };
-  return Object.entries(AREAS).flatMap(([area, { needs = [], longNeeds = [] }]) => {
+  return Object.entries(AREAS).flatMap(([area, { needs = [], mainNeeds = [], longNeeds = [] }]) => {
     const groups = Map.groupBy(byArea.get(area) ?? [], (file) =>
       isShared(file)
         ? `${area}, ${part === "main" ? "main paths" : "shared lab"}`
@@ -92,7 +92,7 @@ function endToEndTests(tier: Tier, part: Part): Stage[] {
       command: commands[part],
       rest: part === "rest",
       files: files.map((file) => `e2e/test/${file}`),
-      needs: [...LAB_NEEDS, ...needs, ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : [])],
+      needs: [...LAB_NEEDS, ...(part === "main" ? mainNeeds : needs), ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : [])],
       fileNeeds: Object.fromEntries(
         files
           .map((file) => `e2e/test/${file}`)
@@ -162,9 +162,9 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   const stages: Stage[] = [
     ...rustStages(isLong),
     ...checks(),
-    { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check") },
+    { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check"), rest: true },
     { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
-    { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"] },
+    { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"], rest: true },
     ...(isLong ? releaseStages(testFiles(tier, "e2e/release", "**/*.test.ts")) : []),
     ...endToEndTests(tier, part).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
