@@ -9,7 +9,6 @@ use creel_failure::OrWarn;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_stream::wrappers::UnixListenerStream;
-use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
 
 use crate::config::Config;
@@ -42,14 +41,13 @@ pub async fn run(config: Config) -> Result<()> {
         "creel-engine is ready"
     );
     let (quit, asked) = tokio::sync::oneshot::channel::<()>();
-    let checked = engine.clone();
-    let serve = Server::builder()
-        .layer(InterceptorLayer::new(move |request| {
-            checked.lock.exit_if_replaced();
-            Ok(request)
-        }))
-        .add_routes(grpc::services(engine.clone()))
-        .serve_with_incoming_shutdown(UnixListenerStream::new(listener), async {
+    let served = engine.clone();
+    let service = tower::service_fn(move |request| {
+        served.lock.exit_if_replaced();
+        grpc::serve(served.clone(), request)
+    });
+    let serve =
+        Server::builder().serve_with_incoming_shutdown(service, UnixListenerStream::new(listener), async {
             // A sender that is dropped ends the server too.
             let _ = asked.await;
         });

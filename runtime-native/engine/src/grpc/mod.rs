@@ -8,13 +8,15 @@ mod networks;
 mod parts;
 mod plugins;
 mod volumes;
+pub(crate) mod wire;
 
 use std::any::Any;
+use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use prost::bytes::Bytes;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::service::Routes;
 use tonic::{Response, Status};
 
 use crate::engine::Engine;
@@ -30,37 +32,36 @@ type Reply<T> = Result<Response<T>, Status>;
 /// Implements a service by calling a part of the engine.
 struct Service<Part>(Arc<Part>);
 
-/// All services of the engine.
-pub fn services(engine: Arc<Engine>) -> Routes {
-    // Only creeld can open the socket, and tonic's default of 4 MiB would refuse a large cluster's endpoints or images.
-    macro_rules! unlimited {
-        ($server:ident::$name:ident, $service:expr) => {
-            proto::$server::$name::new($service).max_decoding_message_size(usize::MAX)
-        };
-    }
-    let images = images::ImageService(engine.images.clone(), engine.builds.clone());
-    let networks = networks::NetworkService(engine.networks.clone(), engine.containers.clone());
+/// Answers a call to any service of the engine.
+pub fn serve(engine: Arc<Engine>, request: wire::Request) -> Boxed<Result<wire::Response, Infallible>> {
+    let path = request.uri().path().to_owned();
+    Box::pin(wire::answer(request, move |message| {
+        let (engine, path) = (engine.clone(), path.clone());
+        Box::pin(async move { call(engine, &path, message).await })
+    }))
+}
 
-    Routes::default()
-        .add_service(unlimited!(engine_server::EngineServer, Service(engine.clone())))
-        .add_service(unlimited!(
-            builds_server::BuildsServer,
-            Service(engine.builds.clone())
-        ))
-        .add_service(unlimited!(images_server::ImagesServer, images))
-        .add_service(unlimited!(
-            containers_server::ContainersServer,
-            Service(engine.containers.clone())
-        ))
-        .add_service(unlimited!(networks_server::NetworksServer, networks))
-        .add_service(unlimited!(
-            plugins_server::PluginsServer,
-            Service(engine.plugins.clone())
-        ))
-        .add_service(unlimited!(
-            volumes_server::VolumesServer,
-            Service(engine.volumes.clone())
-        ))
+async fn call(engine: Arc<Engine>, path: &str, message: Bytes) -> Result<wire::Messages, Status> {
+    let name = path.strip_prefix("/creel.engine.v1.");
+    let (service, method) = name.and_then(|name| name.split_once('/')).unwrap_or_default();
+    match service {
+        "Builds" => proto::builds_server::call(Service(engine.builds.clone()), method, message).await,
+        "Containers" => {
+            proto::containers_server::call(Service(engine.containers.clone()), method, message).await
+        }
+        "Engine" => proto::engine_server::call(Service(engine), method, message).await,
+        "Images" => {
+            let images = images::ImageService(engine.images.clone(), engine.builds.clone());
+            proto::images_server::call(images, method, message).await
+        }
+        "Networks" => {
+            let networks = networks::NetworkService(engine.networks.clone(), engine.containers.clone());
+            proto::networks_server::call(networks, method, message).await
+        }
+        "Plugins" => proto::plugins_server::call(Service(engine.plugins.clone()), method, message).await,
+        "Volumes" => proto::volumes_server::call(Service(engine.volumes.clone()), method, message).await,
+        _ => Err(Status::unimplemented(path)),
+    }
 }
 
 fn empty() -> Reply<proto::Empty> {

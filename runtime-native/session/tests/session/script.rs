@@ -120,9 +120,8 @@ pub fn file(path: &str, mode: u32, linkname: &str) -> Packet {
 pub async fn receive(script: Script, target: &Path) -> Result<Received> {
     let (ours, theirs) = UnixStream::pair().unwrap();
     let streams = tokio_stream::iter([Ok::<_, std::io::Error>(theirs)]).chain(tokio_stream::pending());
-    let server = tonic::transport::Server::builder()
-        .add_service(FileSyncServer::new(script))
-        .serve_with_incoming(streams);
+    let server =
+        tonic::transport::Server::builder().serve_with_incoming(FileSyncServer::new(script), streams);
     let server = tokio::spawn(server);
     let session = Session::connect(ours, Vec::new()).await.unwrap();
     let options = ReceiveOptions::default();

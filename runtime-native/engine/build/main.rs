@@ -1,5 +1,7 @@
 //! Generates the messages and services of proto/creel/engine/v1, without protoc, and builds the init program.
 
+mod services;
+
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -39,7 +41,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "cargo:rerun-if-changed={}",
         root.join("creel/engine/v1").display()
     );
-    println!("cargo:rerun-if-changed=build.rs");
+    println!("cargo:rerun-if-changed=build");
     let files = protox::compile(
         [
             "creel/engine/v1/engine.proto",
@@ -48,23 +50,21 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ],
         [&root],
     )?;
-    let mut builder = tonic_prost_build::configure()
-        .build_transport(false)
-        .build_client(false)
-        // Unit tests are built without the server (src/lib.rs).
-        .server_mod_attribute("creel.engine.v1", "#[cfg(not(test))]")
+    let mut config = prost_build::Config::new();
+    config
+        .service_generator(Box::new(services::Generator))
         // creeld compares a container's encoding with the one that it has decoded last.
-        .btree_map(".creel.engine.v1.Container.merged_labels")
+        .btree_map([".creel.engine.v1.Container.merged_labels"])
         // Secrets must not be saved with the container's record.
         .field_attribute(".creel.engine.v1.File.data", "#[serde(skip)]")
         .field_attribute(".creel.engine.v1.Mount.volume_name", "#[serde(skip)]");
     for name in STORED {
         let path = format!(".creel.engine.v1.{name}");
-        builder = builder
+        config
             .type_attribute(&path, "#[derive(serde::Serialize, serde::Deserialize)]")
             .type_attribute(&path, "#[serde(default)]");
     }
-    builder.compile_fds(files.clone())?;
+    config.compile_fds(files.clone())?;
     let out_dir = PathBuf::from(env::var("OUT_DIR")?);
     // The clients are slow to compile, and only tests and examples include them.
     let clients = out_dir.join("clients");
