@@ -1,5 +1,6 @@
-//! Generates a trait for each gRPC service, as tonic does, and a function that calls its methods with encoded messages.
-//! tonic's own servers compile its protocol code anew for each method, which is a third of the engine.
+//! Generates a trait for each gRPC service, and a function that calls its methods with encoded messages. tonic's own servers
+//! are slow to compile: they repeat its protocol code for each method, and under the lifetime bounds of `async_trait`, rustc
+//! proves anew for each that all the engine's types are `Send`.
 
 use prost_build::{Method, Service, ServiceGenerator};
 
@@ -17,7 +18,6 @@ impl ServiceGenerator for Generator {
                 use tonic::{{Request, Response, Status}};
                 use crate::grpc::wire;
 
-                #[tonic::async_trait]
                 pub trait {name} {{ {declarations} }}
 
                 pub async fn call(
@@ -44,13 +44,18 @@ fn declaration(method: &Method) -> String {
         !method.client_streaming,
         "{proto_name}: clients stream over sockets (src/stream_socket.rs)"
     );
-    let signature = format!("async fn {name}(&self, request: Request<super::{input_type}>)");
+    let signature = |reply: &str| {
+        format!(
+            "fn {name}(&self, request: Request<super::{input_type}>)
+                -> impl Future<Output = Result<Response<{reply}>, Status>> + Send;"
+        )
+    };
     if !method.server_streaming {
-        return format!("{signature} -> Result<Response<super::{output_type}>, Status>;");
+        return signature(&format!("super::{output_type}"));
     }
     format!(
-        "type {proto_name}Stream: tokio_stream::Stream<Item = Result<super::{output_type}, Status>> + Send + 'static;
-        {signature} -> Result<Response<Self::{proto_name}Stream>, Status>;"
+        "type {proto_name}Stream: tokio_stream::Stream<Item = Result<super::{output_type}, Status>> + Send + 'static; {}",
+        signature(&format!("Self::{proto_name}Stream"))
     )
 }
 
@@ -61,5 +66,6 @@ fn match_arm(method: &Method) -> String {
     } else {
         "encode"
     };
-    format!("{proto_name:?} => wire::{encode}(service.{name}(wire::decode(message)?).await),")
+    // Without the box, every call would allocate the future of the largest method.
+    format!("{proto_name:?} => wire::{encode}(Box::pin(service.{name}(wire::decode(message)?)).await),")
 }

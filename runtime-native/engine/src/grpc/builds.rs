@@ -9,7 +9,6 @@ use crate::blocking::blocking;
 use crate::build::Builds;
 use crate::proto::{self, builds_server};
 
-#[tonic::async_trait]
 impl builds_server::Builds for Service<Builds> {
     type BeginStream = Answers<proto::BuildRef>;
 

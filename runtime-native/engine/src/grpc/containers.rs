@@ -8,7 +8,6 @@ use super::{Answers, Reply, Service, empty, run};
 use crate::container::{Condition, Containers};
 use crate::proto::{self, containers_server};
 
-#[tonic::async_trait]
 impl containers_server::Containers for Service<Containers> {
     async fn create(
         &self,

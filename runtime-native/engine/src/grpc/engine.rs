@@ -33,7 +33,6 @@ async fn next(engine: &Engine, reader: &mut Reader) -> Vec<proto::Event> {
     }
 }
 
-#[tonic::async_trait]
 impl engine_server::Engine for Service<Engine> {
     async fn info(&self, _: Request<proto::InfoRequest>) -> Reply<proto::InfoReply> {
         Ok(Response::new(info::info(&self.0)))

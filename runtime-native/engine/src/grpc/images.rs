@@ -16,7 +16,6 @@ use crate::proto::{self, images_server};
 /// Removing unused images includes what builds have left.
 pub(super) struct ImageService(pub Arc<Images>, pub Arc<Builds>);
 
-#[tonic::async_trait]
 impl images_server::Images for ImageService {
     type LoadStream = Answers<proto::Progress>;
 

@@ -13,7 +13,6 @@ use crate::proto::{self, networks_server};
 /// Connecting and disconnecting are operations of containers.
 pub(super) struct NetworkService(pub Arc<Networks>, pub Arc<Containers>);
 
-#[tonic::async_trait]
 impl networks_server::Networks for NetworkService {
     async fn create(&self, request: Request<proto::Network>) -> Reply<proto::Network> {
         let networks = self.0.clone();

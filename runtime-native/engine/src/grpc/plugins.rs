@@ -8,7 +8,6 @@ use super::{Answers, Reply, Service, empty, run};
 use crate::managed_plugins::Plugins;
 use crate::proto::{self, plugins_server};
 
-#[tonic::async_trait]
 impl plugins_server::Plugins for Service<Plugins> {
     async fn list(&self, _: Request<proto::Empty>) -> Reply<proto::ListPluginsReply> {
         Ok(Response::new(proto::ListPluginsReply {

@@ -7,7 +7,6 @@ use super::{Reply, Service, empty, run};
 use crate::proto::{self, volumes_server};
 use crate::volume::Volumes;
 
-#[tonic::async_trait]
 impl volumes_server::Volumes for Service<Volumes> {
     async fn create(&self, request: Request<proto::Volume>) -> Reply<proto::Volume> {
         let volumes = self.0.clone();
