@@ -78,7 +78,12 @@ export class Reader {
   /** The shell has `variables`, such as its PATH, and none of this process's. */
   constructor(home: string, variables: NodeJS.ProcessEnv) {
     this.#home = home;
-    const env = { ...variables, HOME: home, CREEL_PROBATION: "1s", CREEL_TEST_RUN: process.env.CREEL_TEST_RUN };
+    const env = {
+      ...variables,
+      HOME: home,
+      CREEL_PROBATION: "1s",
+      CREEL_TEST_RUN: process.env.CREEL_TEST_RUN,
+    };
     this.#bash = spawn("bash", ["--norc"], { cwd: home, env, detached: true });
     this.#statuses = createInterface(this.#bash.stdout)[Symbol.asyncIterator]();
     // so that no command reaches a daemon of this machine before the page has chosen a cluster

@@ -79,12 +79,18 @@ export function processesWhere(file: "cmdline" | "environ", fits: (words: string
 
 /** Processes that create a host on this bridge, or are its init, including those that no state file names. */
 export function hostProcesses(bridge: string): number[] {
-  return processesWhere("cmdline", (words) => words[1] === "host" && words[words.indexOf("--bridge") + 1] === bridge);
+  return processesWhere(
+    "cmdline",
+    (words) => words[1] === "host" && words[words.indexOf("--bridge") + 1] === bridge,
+  );
 }
 
 /**
  * Processes that create the network of this bridge, or hold its namespace, including those that no state file names.
  */
 export function networkProcesses(bridge: string): number[] {
-  return processesWhere("cmdline", (words) => words[1] === "network" && words[2] === "add" && words[3] === bridge);
+  return processesWhere(
+    "cmdline",
+    (words) => words[1] === "network" && words[2] === "add" && words[3] === bridge,
+  );
 }

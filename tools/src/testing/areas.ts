@@ -115,7 +115,12 @@ export const AREAS: Record<string, Area> = {
     needs: ["ssh"],
     longNeeds: [...PLUGINS, ...REGISTRY, ...BACKUPS, "sshd", "nginx", "tmux"],
   },
-  cluster: { paths: ["cluster", "swarm", "start", "upgrade"], needs: ["zstd"], mainNeeds: ["zstd"], longNeeds: ["faketime"] },
+  cluster: {
+    paths: ["cluster", "swarm", "start", "upgrade"],
+    needs: ["zstd"],
+    mainNeeds: ["zstd"],
+    longNeeds: ["faketime"],
+  },
   faults: {
     paths: ["faults", "isolation"],
     needs: ["rsync"],

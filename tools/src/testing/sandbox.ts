@@ -109,10 +109,10 @@ export class Sandbox {
     const visible = declared && withAlternatives(declared);
     if (!runsAsRoot) return visible ? ["env", `PATH=${this.#links(visible)}`] : [];
     const overlays = visible ? this.#whiteouts(visible) : [];
-    return asRoot(
-      ["unshare", "--mount", "sh", "-ec", MOUNT_OVERLAYS, "sh", ...overlays, "--"],
-      { PATH: stagePath().join(":"), ...rootVariables() },
-    );
+    return asRoot(["unshare", "--mount", "sh", "-ec", MOUNT_OVERLAYS, "sh", ...overlays, "--"], {
+      PATH: stagePath().join(":"),
+      ...rootVariables(),
+    });
   }
 
   #directoryIn(parent: string): string {

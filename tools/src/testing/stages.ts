@@ -92,7 +92,11 @@ function endToEndTests(tier: Tier, part: Part): Stage[] {
       command: commands[part],
       rest: part === "rest",
       files: files.map((file) => `e2e/test/${file}`),
-      needs: [...LAB_NEEDS, ...(part === "main" ? mainNeeds : needs), ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : [])],
+      needs: [
+        ...LAB_NEEDS,
+        ...(part === "main" ? mainNeeds : needs),
+        ...(tier === "long" ? [...longNeeds, ...LONG_NEEDS] : []),
+      ],
       fileNeeds: Object.fromEntries(
         files
           .map((file) => `e2e/test/${file}`)
@@ -162,7 +166,12 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   const stages: Stage[] = [
     ...rustStages(isLong),
     ...checks(),
-    { name: "generated docs are fresh", area: "checks", command: node("tools/generate.ts", "--check"), rest: true },
+    {
+      name: "generated docs are fresh",
+      area: "checks",
+      command: node("tools/generate.ts", "--check"),
+      rest: true,
+    },
     { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
     { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"], rest: true },
     ...(isLong ? releaseStages(testFiles(tier, "e2e/release", "**/*.test.ts")) : []),
