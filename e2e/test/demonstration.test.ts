@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { globSync, mkdtempSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { Lab } from "../../tools/src/lab/lab.ts";
 import { startTimeOf } from "../../tools/src/lab/state.ts";
 import { root } from "../../tools/src/root.ts";
@@ -58,7 +58,8 @@ describe("the README's commands", () => {
   it("the README's commands and those of npm start work in one shell, and so does npm test after them", async () => {
     const readme = readFileSync(join(root, "README.md"), "utf8");
     const [start, test] = readme.match(/(?<=^ {4})npm \w+/gm) ?? [];
-    const reader = new Reader(home, { ...env, ...rustHomes() });
+    // With dash between npm and its script, the exit code after Ctrl-C would be dash's.
+    const reader = new Reader(home, { ...env, ...rustHomes(), npm_config_script_shell: "bash" });
     reader.replacements.set("hello.yaml", join(home, "hello.yaml"));
     const succeed = async (commands: string) => {
       const { code, output } = await reader.type(commands);
@@ -109,13 +110,14 @@ describe("the README's commands", () => {
       for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
       const closed = once(child, "close");
       const stage = Number(await until("the test", async () => /^held (\d+)/m.exec(output)?.[1], 90_000));
-      const [dir] = globSync(join(env.TMPDIR!, "ce-*"));
-      const traces = tracesOf(Lab.open(dir!));
+      const [state] = globSync(join(env.TMPDIR!, "*/lab.json"));
+      const traces = tracesOf(Lab.open(dirname(state!)));
       process.kill(signal === "SIGINT" ? -child.pid! : child.pid!, signal);
       assert.deepEqual(await closed, [code, null], output);
       assert.equal(startTimeOf(stage), undefined);
-      assert.deepEqual(readdirSync(env.TMPDIR!), []);
       await assertNothingLeft(traces);
+      // A killed test leaves its own temporary files. The hook checks that nothing else is there.
+      for (const dir of globSync(join(env.TMPDIR!, "ce-docker-*"))) rmSync(dir, { recursive: true });
     });
 
   it("npm start | head: everything is removed [long]", async () => {
