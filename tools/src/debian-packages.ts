@@ -11,6 +11,7 @@ import {
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { removeTreeSync } from "../../shared/src/host/remove-tree.ts";
+import { lockFile } from "./lock-file.ts";
 import { asRoot } from "./setup/sudo.mjs";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
@@ -31,13 +32,17 @@ function requireApt(packages: string[]): void {
   if (!hasApt()) throw new Error(`this machine has no apt: install what Debian calls ${packages.join(", ")}`);
 }
 
+/** apt takes seconds to name it. */
+let mirror: string | undefined;
+
 /** This machine's mirror of Debian's main archive. Throws if it cannot get packages from there, as on Ubuntu. */
 export function debianMirror(): string {
+  if (mirror !== undefined) return mirror;
   if (!hasApt()) throw new Error("this machine has no apt");
   if (!existsSync(KEYRING)) throw new Error(`this machine lacks Debian's keyring, ${KEYRING}`);
   const format = ["--format", "$(ORIGIN) $(RELEASE) $(REPO_URI)", "Created-By: Packages", "Component: main"];
   // Updates and security fixes have separate archives, such as bookworm-security.
-  const mirror = /^Debian [a-z]+ (\S+)$/m.exec(run("apt-get", ["indextargets", ...format]))?.[1];
+  mirror = /^Debian [a-z]+ (\S+)$/m.exec(run("apt-get", ["indextargets", ...format]))?.[1];
   if (mirror === undefined) throw new Error("apt has no mirror of Debian's main archive");
   return mirror;
 }
@@ -53,7 +58,9 @@ export function unpackPackages(
   { architecture, libraries }: { architecture?: string; libraries?: boolean } = {},
 ): void {
   if (existsSync(dir)) return;
-  mkdirSync(dirname(dir), { recursive: true });
+  using _lock = lockFile(`${dir}.lock`);
+  // Stages run side by side, and another may have unpacked them meanwhile.
+  if (existsSync(dir)) return;
   const work = mkdtempSync(`${dir}-`);
   try {
     const at = (name: string) => join(work, name);
@@ -80,8 +87,7 @@ export function unpackPackages(
     run("apt-get", [...aptOptions, "download", ...packages, ...needed], at("packages"));
     for (const file of readdirSync(at("packages")))
       run("dpkg", ["-x", join(at("packages"), file), at("root")]);
-    // Another process may have finished first: its result is used.
-    if (!existsSync(dir)) renameSync(at("root"), dir);
+    renameSync(at("root"), dir);
   } finally {
     removeTreeSync(work);
   }

@@ -32,7 +32,10 @@ export interface ImageSpec {
   architecture?: string;
 }
 
-const sha256 = (data: Uint8Array) => createHash("sha256").update(data).digest("hex");
+/** An image names its layer four times. */
+const digests = new WeakMap<Uint8Array, string>();
+const sha256 = (data: Uint8Array): string =>
+  digests.getOrInsertComputed(data, () => createHash("sha256").update(data).digest("hex"));
 
 /** A tar archive of the files, with all modification times set to 0. */
 export async function tar(files: ImageFile[]): Promise<Buffer> {
@@ -41,7 +44,7 @@ export async function tar(files: ImageFile[]): Promise<Buffer> {
     const header = { name: path, mtime: new Date(0), mode: mode ?? 0o644, uid: owner, gid: owner };
     if (link !== undefined) archive.entry({ ...header, type: "symlink", linkname: link });
     else if (content === undefined) archive.entry({ ...header, mode: mode ?? 0o755, type: "directory" });
-    else archive.entry(header, Buffer.from(content));
+    else archive.entry(header, Buffer.from(content.buffer, content.byteOffset, content.length));
   }
   archive.finalize();
   const chunks: Buffer[] = [];
