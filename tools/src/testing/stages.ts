@@ -165,15 +165,6 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
   // CPU-bound stages come last: they keep the cores busy while the last labs wait.
   const stages: Stage[] = [
     ...rustStages(isLong),
-    ...checks(),
-    {
-      name: "generated docs are fresh",
-      area: "checks",
-      command: node("tools/generate.ts", "--check"),
-      rest: true,
-    },
-    { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
-    { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"], rest: true },
     ...(isLong ? releaseStages(testFiles(tier, "e2e/release", "**/*.test.ts")) : []),
     ...endToEndTests(tier, part).flatMap(splitMachines),
     ...workspaceTests(tier, "system", [
@@ -196,6 +187,15 @@ export function stagesOf(tier: Tier, part: Part = "all"): Stage[] {
     ]),
     ...simulations(tier),
     ...unit,
+    ...checks(),
+    {
+      name: "generated docs are fresh",
+      area: "checks",
+      command: node("tools/generate.ts", "--check"),
+      rest: true,
+    },
+    { name: "wire and storage formats", area: "checks", command: node("tools/check-formats.ts") },
+    { name: "dependencies", area: "checks", command: node("tools/deny.ts"), needs: ["pip3"], rest: true },
   ];
   return part === "all" ? stages : stages.filter(({ rest }) => (rest ? "rest" : "main") === part);
 }
