@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft::eraftpb::Entry;
+use raft_engine::env::FileSystem;
 use raft_engine::{Command, Config, Engine, LogBatch, MessageExt, ReadableSize, RecoveryMode};
 
 use crate::cipher::Cipher;
@@ -16,6 +17,7 @@ use crate::reserve::{Reserve, space_at};
 use crate::snapshot_file::{self, SnapshotHead};
 
 const GROUP: u64 = 1;
+const FILE_BYTES: u64 = 4 << 20;
 
 struct EntryCodec;
 
@@ -27,10 +29,10 @@ impl MessageExt for EntryCodec {
 }
 
 /// A directory with a log in it.
-pub struct EngineDisk {
+pub struct EngineDisk<F: FileSystem = LogFiles> {
     dir: PathBuf,
     log_dir: PathBuf,
-    engine: Engine<LogFiles>,
+    engine: Engine<F>,
     cipher: Arc<Cipher>,
     reserve: Reserve,
 }
@@ -39,26 +41,40 @@ impl EngineDisk {
     /// Opens the log in `dir` after checking its files, or creates an empty one. Reserves `reserve_bytes` for
     /// when the disk is full.
     pub fn open(dir: &Path, cipher: Arc<Cipher>, reserve_bytes: u64) -> Result<Self> {
+        let disk = Self::open_on(LogFiles, FILE_BYTES, dir, cipher, reserve_bytes)?;
+        log_check::make_durable(&disk.log_dir)?;
+        Ok(disk)
+    }
+}
+
+impl<F: FileSystem> EngineDisk<F> {
+    pub(crate) fn open_on(
+        files: F,
+        file_bytes: u64,
+        dir: &Path,
+        cipher: Arc<Cipher>,
+        reserve_bytes: u64,
+    ) -> Result<Self> {
         let log_dir = dir.join("log");
         fs::create_dir_all(&log_dir).map_err(|e| Error::io(&log_dir, &e))?;
-        log_check::verify(&log_dir)?;
         let config = Config {
             dir: log_dir.to_string_lossy().into_owned(),
             recovery_mode: RecoveryMode::TolerateTailCorruption,
             recovery_threads: 2,
             batch_compression_threshold: ReadableSize::kb(if cipher.enabled() { 0 } else { 8 }),
-            target_file_size: ReadableSize::mb(4),
-            purge_threshold: ReadableSize::mb(8),
+            target_file_size: ReadableSize(file_bytes),
+            purge_threshold: ReadableSize(2 * file_bytes),
             enable_log_recycle: false,
             ..Config::default()
         };
         let reserve = Reserve::new(dir, reserve_bytes);
+        let files = Arc::new(files);
         let open = || {
-            Engine::open_with_file_system(config.clone(), Arc::new(LogFiles))
+            log_check::prepare(&log_dir)?;
+            Engine::open_with_file_system(config.clone(), files.clone())
                 .map_err(|e| Error::engine(&log_dir, &e))
         };
         let engine = reserve.with_room(0, open)?;
-        log_check::make_durable(&log_dir)?;
         Ok(EngineDisk {
             dir: dir.to_path_buf(),
             log_dir,
@@ -85,7 +101,7 @@ impl EngineDisk {
     }
 }
 
-impl Disk for EngineDisk {
+impl<F: FileSystem> Disk for EngineDisk<F> {
     fn path(&self) -> &Path {
         &self.log_dir
     }

@@ -75,6 +75,14 @@ impl Error {
         )
     }
 
+    /// Another process has opened the log in `dir`.
+    pub fn in_use(dir: &std::path::Path) -> Self {
+        Error::new(
+            Code::Conflict,
+            format!("{} is in use by another process", dir.display()),
+        )
+    }
+
     /// An error of the operating system on `path`.
     pub fn io(path: &std::path::Path, error: &io::Error) -> Self {
         if is_full(error) {
@@ -92,10 +100,7 @@ impl Error {
             raft_engine::Error::Corruption(_)
             | raft_engine::Error::Codec(_)
             | raft_engine::Error::Protobuf(_) => Error::damaged(dir, error),
-            other if other.to_string().contains("Failed to lock file") => Error::new(
-                Code::Conflict,
-                format!("{} is in use by another process", dir.display()),
-            ),
+            other if other.to_string().contains("Failed to lock file") => Error::in_use(dir),
             _ => Error::new(Code::Internal, format!("{}: {error}", dir.display())),
         }
     }

@@ -4,6 +4,8 @@
 //! torn, but not for durable data. A torn write is the last one in the file; everything else is damage.
 
 use std::fs;
+use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -13,15 +15,39 @@ const MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-9986AB3E47F320B394C8E84916EB0ED5";
 const FILE_HEADER: usize = MAGIC.len() + 16;
 const BATCH_HEADER: usize = 16;
 
-/// Checks every log file in `dir`; the error contains the file and the position.
-pub fn verify(dir: &Path) -> Result<()> {
+/// Checks every log file in `dir`; the error contains the file and the position. Then removes the files of rotations that
+/// did not finish: if the engine cannot write a new file's header, it leaves that file and goes on with the one before,
+/// but at its start it tolerates preallocated zeros only in the last file.
+pub fn prepare(dir: &Path) -> Result<()> {
+    let _lock = lock(dir)?;
+    let mut unfinished = Vec::new();
     for extension in ["raftlog", "rewrite"] {
-        let files = files(dir, extension)?;
+        let mut files = files(dir, extension)?;
+        if let Some(last) = files.last()
+            && is_blank(&read(last)?)
+        {
+            unfinished.extend(files.pop());
+        }
         for (at, file) in files.iter().enumerate() {
             verify_file(file, at + 1 == files.len())?;
         }
     }
-    Ok(())
+    let remove = |path: &PathBuf| fs::remove_file(path).map_err(|e| Error::io(path, &e));
+    unfinished.iter().try_for_each(remove)
+}
+
+/// Takes the engine's lock, since another process may be in the middle of a rotation.
+fn lock(dir: &Path) -> Result<fs::File> {
+    let path = dir.join("LOCK");
+    let file = fs::File::create(&path).map_err(|e| Error::io(&path, &e))?;
+    // SAFETY: a system call on an open file.
+    if unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) } == 0 {
+        return Ok(file);
+    }
+    match io::Error::last_os_error() {
+        error if error.kind() == io::ErrorKind::WouldBlock => Err(Error::in_use(dir)),
+        error => Err(Error::io(&path, &error)),
+    }
 }
 
 /// Writes the newest files again. After a failed `fdatasync`, Linux still serves data from its cache that it will never store.
@@ -57,16 +83,20 @@ fn files(dir: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
+fn read(path: &Path) -> Result<Vec<u8>> {
+    fs::read(path).map_err(|e| Error::io(path, &e))
+}
+
+/// Whether a file never got its header.
+fn is_blank(bytes: &[u8]) -> bool {
+    bytes.len() < FILE_HEADER || bytes.iter().all(|b| *b == 0)
+}
+
 fn verify_file(path: &Path, last: bool) -> Result<()> {
-    let bytes = fs::read(path).map_err(|e| Error::io(path, &e))?;
+    let bytes = read(path)?;
     let used = bytes.iter().rposition(|b| *b != 0).map_or(0, |at| at + 1);
-    if bytes.len() < FILE_HEADER || used == 0 {
-        // The creation of this file was interrupted, so it is empty.
-        return if last {
-            Ok(())
-        } else {
-            Err(Error::damaged(path, "its header is missing"))
-        };
+    if is_blank(&bytes) {
+        return Err(Error::damaged(path, "its header is missing"));
     }
     if !bytes.starts_with(MAGIC) {
         return Err(Error::damaged(path, "its header is wrong"));
