@@ -17,6 +17,8 @@ import type { Trace } from "./trace.ts";
 
 type Exit = { exitCode: number; error: string };
 
+const WRITEBACK_MS = 500;
+
 /**
  * A machine's engine, with containers as records that outlive the agent. An image's name determines its behaviour: `broken`
  * fails shortly after its start, `job` exits successfully after a while, `slow` ignores its stop signal, `absent` does not
@@ -46,6 +48,8 @@ export class SimulatedEngine {
   /** Calls take this many times longer than usual. */
   readonly #slowness: number;
   readonly #changedListeners = new WeakMap<Container, ContainerListeners>();
+  /** When the record of a container's first start reaches the disk. A power cut before that loses it. */
+  readonly #syncedAt = new WeakMap<Container, number>();
   #onListenersChange: (id: string) => void = () => {};
   #created = 0;
   /** Incremented when the machine is switched off. */
@@ -54,6 +58,8 @@ export class SimulatedEngine {
   unresponsive = false;
   /** The condition of the data root, as the node reports it. */
   diskCondition: Place["condition"] = "ok";
+  /** Called when the worker has started a container. */
+  onLaunch: (container: Container) => void = () => {};
   /** Called before a container runs. */
   onStart: (container: Container) => void = () => {};
   /** Whether no file in the container's volumes has changed after `since`. */
@@ -155,15 +161,14 @@ export class SimulatedEngine {
     this.#stopping.clear();
     this.#waiting.clear();
     this.#listeners.clear();
-    for (const { state } of this.containers.values())
-      if (state?.status === "running")
-        Object.assign(state, {
-          status: "exited",
-          exitCode: 255,
-          pid: 0,
-          shimDir: undefined,
-          interrupted: true,
-        });
+    for (const container of this.containers.values()) {
+      if (container.state.status !== "running") continue;
+      const isForgotten = this.#time.now < (this.#syncedAt.get(container) ?? 0);
+      const end = isForgotten
+        ? { status: "created" }
+        : { status: "exited", exitCode: 255, interrupted: true };
+      Object.assign(container.state, { pid: 0, shimDir: undefined }, end);
+    }
   }
 
   /** The worker's client of this engine. */
@@ -173,10 +178,13 @@ export class SimulatedEngine {
         await this.#delay(ms);
         return await work();
       });
-    const startContainer: Engine["startContainer"] = (id) =>
+    const startContainer: Engine["startContainer"] = (id, options) =>
       call(2, () => {
-        this.#start(id);
         const container = this.#get(id);
+        const isFirst = container.state.status === "created";
+        this.#start(id);
+        this.onLaunch(container);
+        if (isFirst && !options?.syncStart) this.#syncedAt.set(container, this.#time.now + WRITEBACK_MS);
         const exited = this.#wait(id);
         const exit = process.external(() => exited);
         // its error is thrown where it is awaited
@@ -223,7 +231,7 @@ export class SimulatedEngine {
       createContainer: async (name, spec, reuse, start) => {
         const id = await call(2, () => this.#create(name, spec, reuse));
         if (!start) return { id };
-        const started = startContainer(id);
+        const started = startContainer(id, start);
         // its error is thrown where it is awaited
         started.catch(() => {});
         return { id, started: () => started };

@@ -1,6 +1,7 @@
 import { AcknowledgedChanges } from "./checks/acknowledged-changes.ts";
 import { whyNotConverged } from "./checks/convergence.ts";
 import { DataChecker } from "./checks/data-checker.ts";
+import { checkJobRuns } from "./checks/job-runs.ts";
 import { SlotChecker } from "./checks/slot-checker.ts";
 import { StopChecker } from "./checks/stop-checker.ts";
 import type { Coverage, Workload } from "./coverage.ts";
@@ -79,6 +80,7 @@ async function runCommandsAndFaults(
   for (const machine of world.machines)
     machine.engine.onStart = (container) => data.onStart(machine, container);
   new StopChecker(world);
+  checkJobRuns(world);
   const check = () => {
     const view = world.view();
     if (view) data.check(view);

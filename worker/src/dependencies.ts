@@ -77,6 +77,8 @@ export interface Engine {
 export interface StartOptions {
   /** How long the engine may wait for the container's first open TCP port before it answers. */
   listenTimeoutMs: number;
+  /** The engine syncs its record of the start before the command runs. Otherwise a power cut may leave the container `created`. */
+  syncStart?: boolean;
 }
 
 export interface CreatedContainer {

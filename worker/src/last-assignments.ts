@@ -15,6 +15,7 @@ import { joinedServices } from "@creel/shared/stack";
 import { routingOf } from "./assignments.ts";
 import type { AssignedBalancers } from "./balancers.ts";
 import { secretAndConfigKeys } from "./tasks/secret-files.ts";
+import { runsOnce } from "./tasks/start.ts";
 
 /** Changes within this time are written together. */
 const SAVE_MS = 3_000;
@@ -35,9 +36,10 @@ interface Options {
 }
 
 /** Whether a task can restart without the leader: a duplicate on another node is harmless, and it needs no in-memory state. */
-export function mayResume({ spec, desiredState, jobIteration, serviceLabels }: Task): boolean {
-  const { container, restart } = spec;
-  const runsOnce = jobIteration > 0 || restart?.condition === "none" || container.runOptions?.startedByClient;
+export function mayResume(task: Task): boolean {
+  const { spec, desiredState, serviceLabels } = task;
+  const { container } = spec;
+  if (runsOnce(task) || container.runOptions?.startedByClient) return false;
   const isExclusive =
     policyOfTask({ serviceLabels, spec }).copies.singleton || dataMounts(container.mounts).length > 0;
   const needs = [
@@ -45,7 +47,7 @@ export function mayResume({ spec, desiredState, jobIteration, serviceLabels }: T
     ...joinedServices(container),
     ...(container.runOptions?.postStart ?? []),
   ];
-  return desiredState === TaskState.TASK_STATE_RUNNING && !runsOnce && !isExclusive && needs.length === 0;
+  return desiredState === TaskState.TASK_STATE_RUNNING && !isExclusive && needs.length === 0;
 }
 
 /** Accumulates the leader's assignments, and saves the part that is safe to resume. Never saves specs, secrets or configs. */

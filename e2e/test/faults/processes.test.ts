@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { readdirSync, statSync } from "node:fs";
 import { request } from "node:http";
+import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { creel, docker } from "../../src/clients/cli.ts";
@@ -96,6 +98,30 @@ describe("killed programs on a node", () => {
     assert.deepEqual(await waits.result, { StatusCode: 137 });
     assert.equal(await cli.ok("wait", "ends"), "137");
     assert.equal(await cli.ok("exec", "stays", "echo", "still here"), "still here");
+  });
+
+  it("creel-engine in a batch of job tasks: each runs its command once", async () => {
+    const { lab } = fixture;
+    const [cli, count] = [docker(lab), 30];
+    const job = `--mode replicated-job --replicas ${count} --restart-condition none`.split(" ");
+    const created = cli.ok(
+      ...["service", "create", "-d", "--name", "batch", ...job, "--constraint", "node.hostname==node2"],
+      ...["-e", "SLOT={{.Task.Slot}}", "busybox", "sh", "-c", "echo $SLOT"],
+    );
+    // kills the engine when the first command has run, and the other starts are under way
+    const [logs, engine] = [join(lab.dir, "node2/data/containers"), pidOf(lab, "node2", "engine")];
+    const hasRun = (id: string) =>
+      !known.includes(id) && statSync(join(logs, id, `${id}-json.log`), { throwIfNoEntry: false })?.size;
+    const known = readdirSync(logs);
+    for (const end = Date.now() + 60_000; !readdirSync(logs).some(hasRun); await delay(1))
+      assert.ok(Date.now() < end, "a command runs");
+    killNow(lab, "node2", engine);
+    await created;
+    const states = () => cli.ok("service", "ps", "--format", "{{.CurrentState}}", "batch");
+    await until("all have completed", async () => (await states()).match(/^Complete/gm)?.length === count);
+    const slots = (await cli.ok("service", "logs", "--raw", "batch")).split("\n");
+    assert.deepEqual([slots.length, new Set(slots).size], [count, count]);
+    await cli.ok("service", "rm", "batch");
   });
 
   it("creel-engine while a removed network waits for its last container: a new one of that name works [long]", async () => {

@@ -30,6 +30,13 @@ pub fn read_exit(state_dir: &Path) -> Option<ExitStatus> {
     serde_json::from_slice(&fs::read(state_dir.join(EXIT_NAME)).ok()?).ok()
 }
 
+/// Whether no command has run in a state directory that has no shim, and that `cleanup` has not seen. A shim leaves its socket
+/// if it is killed, or cannot record the exit.
+pub fn never_ran(state_dir: &Path) -> bool {
+    let is_missing = |name: &str| matches!(fs::exists(state_dir.join(name)), Ok(false));
+    state_dir.is_dir() && is_missing(SOCKET_NAME) && is_missing(EXIT_NAME)
+}
+
 /// Kills and removes what a container may have left when its shim was killed: processes, cgroup, guard, socket and the runtime's
 /// files. The exit record stays. Can be called at any time and repeatedly. A shim that still runs, or is being created,
 /// ends with its container; if it does not within 30 seconds, that is an error.

@@ -20,5 +20,5 @@ mod socket;
 mod zygote;
 
 pub(crate) use creel_runtime::clock;
-pub use exit::{cleanup, read_exit};
+pub use exit::{cleanup, never_ran, read_exit};
 pub use zygote::run as run_zygote;

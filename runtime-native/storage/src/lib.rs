@@ -59,3 +59,4 @@ pub use tree::{
     start_writeback, usage, write_atomic,
 };
 pub use unpack::{Placement, apply_layer, place};
+pub use unsynced::boot_id;

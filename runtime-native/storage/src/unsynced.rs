@@ -18,7 +18,7 @@ const QUIET: Duration = Duration::from_secs(5);
 const MAX_DELAY: Duration = Duration::from_secs(30);
 
 /// The id of the kernel's current boot; empty if unavailable.
-pub(crate) fn boot_id() -> &'static str {
+pub fn boot_id() -> &'static str {
     static ID: OnceLock<String> = OnceLock::new();
     ID.get_or_init(|| {
         let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");

@@ -1,4 +1,5 @@
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { checkJobRuns } from "../checks/job-runs.ts";
 import { Faults } from "../faults.ts";
 import { World } from "../world.ts";
 import type { Scenario } from "./scenario.ts";
@@ -42,6 +43,7 @@ export const eachTimeRunsOnce: Scenario = {
         started.add(container.name);
         world.time.after(1_000, () => engine.exit(container.id, 0));
       };
+    checkJobRuns(world);
     const faults = new Faults(world);
     // after a clock step of over five minutes, a frequent job follows the new time
     faults.clockSteps = [3_000, 45_000];

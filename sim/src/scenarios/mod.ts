@@ -9,6 +9,7 @@ import { followsLabels } from "./follows-labels.ts";
 import { leadersRetire } from "./leaders-retire.ts";
 import { messagesOutOfOrder } from "./messages-out-of-order.ts";
 import { partialFaults } from "./partial-faults.ts";
+import { powerCutAtAStart } from "./power-cut-at-a-start.ts";
 import { returnsToItsVolume } from "./returns-to-its-volume.ts";
 import type { Scenario } from "./scenario.ts";
 import { spreadsAfterReboot } from "./spreads-after-reboot.ts";
@@ -21,6 +22,7 @@ export const scenarios: Scenario[] = [
   followsLabels,
   returnsToItsVolume,
   eachTimeRunsOnce,
+  powerCutAtAStart,
   leadersRetire,
   spreadsAfterReboot,
   followsItsLoad,

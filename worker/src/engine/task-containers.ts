@@ -7,6 +7,7 @@ import type { EngineClient } from "./client.ts";
 import { retryingAfterInternalPause } from "./internal-pauses.ts";
 
 const REMOVE_TIMEOUT_MS = 120_000;
+const DEFAULT_START = { listenTimeoutMs: 0, syncStart: false };
 
 type TaskContainers = Pick<
   Required<Engine>,
@@ -18,7 +19,7 @@ export function taskContainers(client: EngineClient, clock: Clock): TaskContaine
   const batches = new EngineBatches(client, clock);
   return {
     async createContainer(name, spec, reuse, start) {
-      const launch = { create: { name, spec, reuse }, id: "", listenTimeoutMs: 0, ...start };
+      const launch = { create: { name, spec, reuse }, id: "", ...DEFAULT_START, ...start };
       if (!start) {
         const [created] = batches.add({ $case: "launch", value: { ...launch, start: false } }, ["created"]);
         return { id: await created };
@@ -28,7 +29,7 @@ export function taskContainers(client: EngineClient, clock: Clock): TaskContaine
       return { id: await created, started: () => withExit(started, exit) };
     },
     startContainer: retryingAfterInternalPause((id, start) => {
-      const value = { create: undefined, id, start: true, listenTimeoutMs: 0, ...start };
+      const value = { create: undefined, id, start: true, ...DEFAULT_START, ...start };
       const [started, exit] = batches.add({ $case: "launch", value }, ["started", "exited"]);
       return withExit(started, exit);
     }),

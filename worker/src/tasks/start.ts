@@ -12,7 +12,15 @@ const LISTEN_TIMEOUT_MS = 100;
 
 export function startOptions(task: Task): StartOptions {
   const hasHooks = Boolean(task.spec.container.runOptions?.postStart.length);
-  return { listenTimeoutMs: awaitsListener(task) && !hasHooks ? LISTEN_TIMEOUT_MS : 0 };
+  return {
+    listenTimeoutMs: awaitsListener(task) && !hasHooks ? LISTEN_TIMEOUT_MS : 0,
+    syncStart: runsOnce(task),
+  };
+}
+
+/** Whether the task's command must never be repeated. */
+export function runsOnce({ jobIteration, spec }: Task): boolean {
+  return jobIteration > 0 || spec.restart?.condition === "none";
 }
 
 /** Whether the worker has nothing to check, write or wait for between the creation of the task's container and its start. */
@@ -21,7 +29,7 @@ export function startsWithCreation({ spec: { container }, reuseContainer }: Task
   return mounts.length === 0 && !sent && !runOptions?.startedByClient && !reuseContainer;
 }
 
-/** Runs the container's process exactly once. Undefined if an attempt whose answer was lost has started it. */
+/** Runs the container's process at most once. Undefined if an attempt whose answer was lost has started it. */
 export async function startOnce(
   { engine, calls, admit }: RunnerEnvironment,
   task: Task,

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
+use crate::container::lifecycle::start::StartOptions;
 use crate::container::{Condition, Containers};
 use crate::error::{EngineError, Result};
 use crate::proto::batch_result::Kind as Outcome;
@@ -97,7 +98,11 @@ impl Containers {
         if !launch.start || reporter.results.is_closed() {
             return Ok(Outcome::Done(Empty {}));
         }
-        self.start(&id).await?;
+        let options = StartOptions {
+            again: false,
+            sync: launch.sync_start,
+        };
+        self.start(&id, options).await?;
         let (exit, begun) = (self.until(&id, Condition::NotRunning)?, Instant::now());
         let limit = Duration::from_millis(launch.listen_timeout_ms.into());
         let listeners = self.first_listeners(&id, limit).await;

@@ -196,19 +196,20 @@ impl Container {
         self.definition_synced.get_or_try_init(sync).await.map(|_| ())
     }
 
-    /// Waits until definition and state are synced to disk, if the container has a restart policy: after a power cut the
-    /// policy is applied to what the disk has.
+    /// Waits until definition and state are synced to disk.
+    pub(crate) async fn sync(&self) -> Result<()> {
+        self.sync_definition().await?;
+        let dir = self.dir.clone();
+        blocking(move || dir.sync_state()).await
+    }
+
+    /// The same, if the container has a restart policy: after a power cut the policy is applied to what the disk has.
     pub async fn sync_for_restart(&self) {
         let restart = self.definition().spec.restart.clone().unwrap_or_default();
         if matches!(restart.name.as_str(), "" | "no") {
             return;
         }
-        let dir = self.dir.clone();
-        let kept = async {
-            self.sync_definition().await?;
-            blocking(move || dir.sync_state()).await
-        };
-        if let Err(error) = kept.await {
+        if let Err(error) = self.sync().await {
             tracing::warn!(container = self.id, %error, "the container's last change could not be synced to disk; a power cut would lose it");
         }
     }

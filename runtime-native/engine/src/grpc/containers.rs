@@ -20,7 +20,7 @@ impl containers_server::Containers for Service<Containers> {
 
     async fn start(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Empty> {
         let (containers, id) = (self.0.clone(), request.into_inner().id);
-        run(async move { containers.start(&id).await }).await?;
+        run(async move { containers.start(&id, Default::default()).await }).await?;
         empty()
     }
 

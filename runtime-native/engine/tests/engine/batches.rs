@@ -10,7 +10,7 @@ use crate::test_engine::TestEngine;
 const SLEEP: &[&str] = &["sleep", "600"];
 
 /// Creates and starts a container for each command.
-async fn launch(engine: &TestEngine, commands: &[&[&str]]) -> Streaming<BatchReply> {
+pub async fn launch(engine: &TestEngine, commands: &[&[&str]]) -> Streaming<BatchReply> {
     let step = |command: &&[&str]| BatchStep {
         kind: Some(batch_step::Kind::Launch(Launch {
             create: Some(proto::CreateContainerRequest {
@@ -26,7 +26,7 @@ async fn launch(engine: &TestEngine, commands: &[&[&str]]) -> Streaming<BatchRep
     replies.unwrap().into_inner()
 }
 
-async fn all_ids(engine: &TestEngine) -> Vec<String> {
+pub async fn all_ids(engine: &TestEngine) -> Vec<String> {
     let request = proto::ListContainersRequest {
         all: true,
         ..Default::default()
@@ -35,7 +35,7 @@ async fn all_ids(engine: &TestEngine) -> Vec<String> {
     listed.containers.into_iter().map(|each| each.id).collect()
 }
 
-async fn remove_all(engine: &TestEngine) {
+pub async fn remove_all(engine: &TestEngine) {
     for id in all_ids(engine).await {
         engine.remove(&id).await.unwrap();
     }

@@ -14,6 +14,8 @@
 
 static void on_term(int signal) { (void)signal; _exit(7); }
 
+static void print_term(int signal) { (void)signal; if (write(1, "term\n", 5) < 0) _exit(1); }
+
 static int cat(const char *path) {
     char buffer[4096];
     ssize_t n;
@@ -114,6 +116,7 @@ int main(int count, char **words) {
         for (int i = 0; i < atoi(words[2]) * 10; i++) usleep(100000);
         return 0;
     }
+    if (!strcmp(command, "terms")) { signal(SIGTERM, print_term); puts("counting"); for (;;) pause(); }
     if (!strcmp(command, "stubborn")) { signal(SIGTERM, SIG_IGN); puts("ignoring"); for (;;) pause(); }
     fprintf(stderr, "helper: unknown command %s\n", command);
     return 2;

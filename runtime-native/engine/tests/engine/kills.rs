@@ -228,11 +228,7 @@ async fn torn_records_lose_the_last_change_or_are_reported() {
     engine.spawn().await;
     let state = async |name: &str| engine.inspect(name).await.unwrap().state.unwrap();
     assert_eq!(state("plain").await.status, "running");
-    assert_ne!(
-        state("torn").await.status,
-        "running",
-        "it ran since its last change"
-    );
+    assert_eq!(state("torn").await.status, "running", "its start was recorded");
     let garbage = state("garbage").await;
     assert_eq!((garbage.status.as_str(), garbage.exit_code), ("exited", 255));
     assert!(
@@ -253,8 +249,8 @@ async fn torn_records_lose_the_last_change_or_are_reported() {
     assert_ne!(state("ended").await.status, "running");
     // it ends at once
     engine.start_container("ended").await.unwrap();
+    engine.start_container("garbage").await.unwrap();
     for name in ["torn", "garbage"] {
-        engine.start_container(name).await.unwrap();
         let endpoints = engine.inspect(name).await.unwrap().endpoints;
         assert_eq!(endpoints.len(), 1, "{name} has its network");
     }

@@ -9,6 +9,7 @@ mod errors;
 mod host;
 mod image;
 mod images;
+mod interruptions;
 mod kills;
 mod lease_command;
 mod lifecycle;

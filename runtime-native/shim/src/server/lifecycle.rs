@@ -8,7 +8,7 @@ use creel_runtime::{ContainerState, Stdio};
 
 use super::{HelperTask, REMEMBERED_EXITS, Server, console};
 use crate::clock;
-use crate::exit::write_exit;
+use crate::exit::{read_exit, write_exit};
 use crate::helper::{Helper, catch_panic, die_with_shim};
 use crate::lock;
 use crate::log::Log;
@@ -210,11 +210,7 @@ impl Server {
     fn ended_process(&mut self, pid: i32, status: i32, buffer: &mut [u8]) {
         if pid == self.init.pid {
             // The helper that starts the container still uses its files. Its exit will bring us here again.
-            if self
-                .helpers
-                .iter()
-                .any(|(_, task)| matches!(task, HelperTask::Start { .. }))
-            {
+            if self.is_starting() {
                 self.unclaimed_exits.push((pid, status));
                 return;
             }
@@ -299,7 +295,9 @@ impl Server {
         let state_dir = &self.request.bundle.state_dir;
         let lock = self.lock.take().or_else(|| lock::take(state_dir).ok().flatten());
         // If the lock is taken, somebody else is cleaning up; if the socket is gone, somebody has.
-        if lock.is_some() && fs::remove_file(state_dir.join(SOCKET_NAME)).is_ok() {
+        // Without an exit record, only the socket shows that the command has run.
+        let is_recorded = self.ended.is_none() || read_exit(state_dir).is_some();
+        if lock.is_some() && is_recorded && fs::remove_file(state_dir.join(SOCKET_NAME)).is_ok() {
             self.remove_files();
         }
         drop(lock);

@@ -47,6 +47,10 @@ impl Server {
                 }
             }
             Request::Wait { exec } => self.wait(connection, exec),
+            // "Created" has to mean that the command does not run.
+            Request::State if self.is_starting() => {
+                self.reply_result(connection, Err(conflict("the container is being started")));
+            }
             Request::State => {
                 let state = self.state();
                 self.reply(connection, Reply::State(state));
@@ -79,12 +83,12 @@ impl Server {
         }
     }
 
+    pub(super) fn is_starting(&self) -> bool {
+        (self.helpers.iter()).any(|(_, task)| matches!(task, HelperTask::Start { .. }))
+    }
+
     fn start(&mut self, connection: u64) {
-        let starting = self
-            .helpers
-            .iter()
-            .any(|(_, task)| matches!(task, HelperTask::Start { .. }));
-        if self.status != ContainerState::Created || starting {
+        if self.status != ContainerState::Created || self.is_starting() {
             return self.reply_result(
                 connection,
                 Err(conflict("the container has been started already")),

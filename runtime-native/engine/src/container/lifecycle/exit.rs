@@ -199,6 +199,8 @@ impl Containers {
         container.update(|state| {
             ran = !state.run.is_empty();
             state.run.clear();
+            state.start = None;
+            state.stop = None;
             state.ids = None;
             state.sandbox.clear();
             state.endpoints.clear();

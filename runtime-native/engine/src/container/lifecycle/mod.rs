@@ -7,6 +7,7 @@ mod lease;
 pub mod orphans;
 mod out_of_memory;
 mod pause;
+mod pending_start;
 mod plugin;
 pub mod remove;
 pub mod restart;

@@ -62,7 +62,7 @@ impl Containers {
             if container.status() != Status::Restarting || containers.shutdown.has_begun() {
                 return;
             }
-            if let Err(error) = containers.start_locked(&container, true).await {
+            if let Err(error) = containers.start_again(&container).await {
                 tracing::warn!(container = container.id, %error, "the container could not be restarted");
             }
         });

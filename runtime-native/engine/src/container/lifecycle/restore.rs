@@ -270,6 +270,7 @@ impl Containers {
 
     /// Restores one container. Returns it if it has to be started.
     async fn restore_one(self: Arc<Self>, container: Arc<Container>) -> Option<Arc<Container>> {
+        self.recover_start(&container).await;
         let state = container.state();
         self.load_health(&container);
         if !matches!(state.status, Status::Removing | Status::Dead) {
@@ -283,7 +284,7 @@ impl Containers {
                 }
             }
             Status::Created | Status::Exited | Status::Restarting => {
-                // There may be a process from a start that the engine did not finish.
+                // There may be a process that waits for its start.
                 self.reconnect_for_tear_down(&container).await;
                 self.tear_down(&container).await;
                 if let Err(error) = self.record_stopped(&container, |_| {}) {
@@ -335,6 +336,7 @@ impl Containers {
                     self.resume_if_needed(&container, &shim, now.status).await;
                     self.watch_exit(container.clone(), shim);
                     self.resume_health(&container);
+                    self.resume_stop(container);
                     return;
                 }
                 self.wait_for_exit(&container, &shim).await.0

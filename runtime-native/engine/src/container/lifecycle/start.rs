@@ -22,25 +22,27 @@ use crate::container::spec::bundle::RuntimePaths;
 use crate::container::spec::namespaces::RemappedUsers;
 use crate::container::spec::runtime_spec::{self, RunEnvironment};
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::ids;
 use crate::init;
 use crate::logs::options;
-use crate::network::{AttachRequest, Attachment, DEFAULT_BRIDGE};
+use crate::network::{AttachRequest, DEFAULT_BRIDGE};
 
-/// A container's process.
-struct CreatedProcess {
-    shim: Arc<Shim>,
-    pid: i32,
-    /// Whether the command runs already. Otherwise the process waits for the start.
-    begun: bool,
-    attachment: Attachment,
+/// How a container is started.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct StartOptions {
+    /// It is a restart by the engine.
+    pub again: bool,
+    /// The record of the start is synced to disk before the command runs, so that not even a power cut hides the run.
+    pub sync: bool,
 }
 
 impl Containers {
     /// The container's paths outside the data root.
     pub fn runtime_paths(&self, container: &Container) -> RuntimePaths {
+        self.paths_of_run(container, &container.state().run)
+    }
+
+    pub(super) fn paths_of_run(&self, container: &Container, run: &str) -> RuntimePaths {
         let root = self.config.exec_root.join("containers").join(&container.id);
-        let run = container.state().run;
         let own_parent = &container.definition().spec.cgroup_parent;
         let parent = match own_parent.as_str() {
             "" => self.config.cgroup_parent.clone(),
@@ -58,42 +60,31 @@ impl Containers {
     }
 
     /// Starts a container. If it runs already, the error is `not_modified`.
-    pub async fn start(self: &Arc<Self>, reference: &str) -> Result<()> {
+    pub(crate) async fn start(self: &Arc<Self>, reference: &str, options: StartOptions) -> Result<()> {
         let container = self.index.find(reference)?;
         let _operation = container.operation.lock().await;
-        self.start_if_stopped(&container).await
+        require_stopped(&container)?;
+        self.start_locked(&container, options).await
     }
 
     /// Starts a container whose status allows it. The caller holds the operation lock.
     pub(crate) async fn start_if_stopped(self: &Arc<Self>, container: &Arc<Container>) -> Result<()> {
-        match container.status() {
-            Status::Running => {
-                let text = format!("container {} is already running", container.id);
-                return Err(EngineError::new(ErrorCode::NotModified, text));
-            }
-            Status::Paused => {
-                return Err(EngineError::conflict(
-                    "cannot start a paused container, try unpause instead",
-                ));
-            }
-            Status::Removing | Status::Dead => {
-                return Err(EngineError::conflict(
-                    "container is marked for removal and cannot be started",
-                ));
-            }
-            Status::Created | Status::Exited | Status::Restarting => {}
-        }
-        self.start_locked(container, false).await
+        require_stopped(container)?;
+        self.start_locked(container, StartOptions::default()).await
     }
 
-    /// Starts a container; `again` for a restart by the engine. The caller holds the operation lock.
-    pub(crate) async fn start_locked(
-        self: &Arc<Self>,
-        container: &Arc<Container>,
-        again: bool,
-    ) -> Result<()> {
+    /// Starts a container by its restart policy. The caller holds the operation lock.
+    pub(super) async fn start_again(self: &Arc<Self>, container: &Arc<Container>) -> Result<()> {
+        let options = StartOptions {
+            again: true,
+            sync: false,
+        };
+        self.start_locked(container, options).await
+    }
+
+    async fn start_locked(self: &Arc<Self>, container: &Arc<Container>, options: StartOptions) -> Result<()> {
         let under_way = self.starts.begin();
-        let brought_up = self.start_process(container, again).await;
+        let brought_up = self.start_process(container, options).await;
         drop(under_way);
         let Err(error) = brought_up else {
             return Ok(());
@@ -138,7 +129,12 @@ impl Containers {
         Err(error)
     }
 
-    async fn start_process(self: &Arc<Self>, container: &Arc<Container>, again: bool) -> Result<()> {
+    async fn start_process(
+        self: &Arc<Self>,
+        container: &Arc<Container>,
+        options: StartOptions,
+    ) -> Result<()> {
+        let again = options.again;
         // A container that ran already is started again without its log driver's receiver: the log waits for that.
         let receiver = match again {
             true => None,
@@ -146,37 +142,16 @@ impl Containers {
         };
         // The lease guard, and clients that wait for output, are in place before the command runs.
         let begin = !container.is_awaited() && !container.is_leased().await;
-        let made = self.create_process(container, begin).await?;
-        let CreatedProcess {
-            shim,
-            pid,
-            begun,
-            attachment,
-        } = made;
+        let (shim, pid) = self.create_process(container, begin, options.sync).await?;
+        let shim = Arc::new(shim);
         container.set_shim(Some(shim.clone()));
         self.guard_lease(container, &*container.lease.lock().await).await;
-        if !begun {
+        if !begin {
             self.join_pending(container, &shim).await;
-            if let Err(error) = shim.start_or_delete().await {
-                self.release_network(&attachment);
-                return Err(create_error(error));
-            }
+            shim.start_or_delete().await.map_err(create_error)?;
         }
         container.update(|state| {
-            state.status = Status::Running;
-            state.pid = pid;
-            state.sandbox = attachment.sandbox;
-            state.endpoints = attachment.endpoints;
-            state.gateway_endpoint = attachment.gateway_endpoint;
-            state.ports = attachment.ports;
-            state.exit_code = 0;
-            state.error.clear();
-            state.oom_killed = false;
-            state.oom_killed_nanos = None;
-            state.interrupted = None;
-            state.started_nanos = now_nanos();
-            state.finished_nanos = 0;
-            state.manually_stopped = false;
+            state.set_running(pid, now_nanos());
             if !again {
                 state.restart_count = 0;
             }
@@ -196,13 +171,14 @@ impl Containers {
         Ok(())
     }
 
-    /// Creates a container's process, which waits for its start; with `begin` the command starts at once. Only the id of
-    /// the run is recorded. If this fails, the caller tears down.
+    /// Records the start and creates the container's process, which waits; with `begin` the command runs at once. If this
+    /// fails, the caller tears down.
     async fn create_process(
         self: &Arc<Self>,
         container: &Arc<Container>,
         begin: bool,
-    ) -> Result<CreatedProcess> {
+        sync: bool,
+    ) -> Result<(Shim, i32)> {
         self.check_links(container)?;
         let definition = container.definition();
         let users = match self.remap {
@@ -213,20 +189,11 @@ impl Containers {
             None => None,
         };
         let setup = self.set_up_rootfs_and_network(container, users.as_ref()).await?;
-        let populated = self.create_shim(container, &setup, users.as_ref(), begin).await;
-        let attachment = setup.network.attachment;
-        match populated {
-            Ok((shim, pid)) => Ok(CreatedProcess {
-                shim: Arc::new(shim),
-                pid,
-                begun: begin,
-                attachment,
-            }),
-            Err(error) => {
-                self.release_network(&attachment);
-                Err(error)
-            }
+        self.record_start(container, &setup.network.attachment, users.as_ref())?;
+        if sync {
+            container.sync().await?;
         }
+        self.create_shim(container, &setup, users.as_ref(), begin).await
     }
 
     async fn create_shim(
@@ -239,21 +206,12 @@ impl Containers {
         let definition = container.definition();
         let apparmor_profile = self.apparmor.for_start(&definition.spec).await?;
         let lease = container.lease_for_start().await?;
-        container.update(|state| {
-            state.run = ids::random_hex(4);
-            state.ids = users.map(|users| users.ids.clone());
-        })?;
         let paths = self.runtime_paths(container);
         let etc = match &setup.network.of {
             Some(other) => other.dir.clone(),
             None => container.dir.clone(),
         };
-        let attached = State {
-            endpoints: setup.network.attachment.endpoints.clone(),
-            gateway_endpoint: setup.network.attachment.gateway_endpoint.clone(),
-            ..container.state()
-        };
-        self.write_etc(container, &attached, setup.network.of.is_some())?;
+        self.write_etc(container, &container.state(), setup.network.of.is_some())?;
         let shared = self.shared_namespaces(container)?;
         let subpaths = self.pin_sources(container)?;
         let run = RunEnvironment {
@@ -391,6 +349,22 @@ impl Containers {
             host_network,
         };
         files.write(&container.dir)
+    }
+}
+
+fn require_stopped(container: &Container) -> Result<()> {
+    match container.status() {
+        Status::Running => {
+            let text = format!("container {} is already running", container.id);
+            Err(EngineError::new(ErrorCode::NotModified, text))
+        }
+        Status::Paused => Err(EngineError::conflict(
+            "cannot start a paused container, try unpause instead",
+        )),
+        Status::Removing | Status::Dead => Err(EngineError::conflict(
+            "container is marked for removal and cannot be started",
+        )),
+        Status::Created | Status::Exited | Status::Restarting => Ok(()),
     }
 }
 

@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use creel_shim::client::{Shim, ShimError};
-use creel_shim::protocol::FailureKind;
+use creel_shim::protocol::{FailureKind, Lease};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::container::Container;
 use crate::container::Containers;
 use crate::container::errors::shim_error;
-use crate::container::record::{Definition, Status};
+use crate::container::record::{Definition, PendingStop, Status};
 use crate::container::spec::signals;
 use crate::definition::WatchedState;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::StopRequest;
+use crate::spawn::spawn;
 
 /// How long a process may take to end after SIGKILL. One that hangs in the kernel must not block the caller for ever.
 const KILL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,13 +104,59 @@ impl Containers {
         signal: i32,
         grace_period: Duration,
     ) -> Result<()> {
+        let grace_ms = u64::try_from(grace_period.as_millis()).unwrap_or(u64::MAX);
+        let mut stop = PendingStop {
+            signal,
+            signalled: false,
+            kill_at: Lease::now().saturating_add(grace_ms),
+        };
+        container.update_even_if_unsaved(|state| {
+            // A request that is repeated after a restart of the engine gains no time, and sends no second signal.
+            if let Some(earlier) = state.stop {
+                stop.kill_at = stop.kill_at.min(earlier.kill_at);
+                stop.signalled = earlier.signalled && earlier.signal == signal;
+            }
+            state.stop = state.status.has_process().then_some(stop);
+        });
+        self.finish_stop(container, stop).await
+    }
+
+    /// Continues a stop that an earlier engine has begun.
+    pub(super) fn resume_stop(self: &Arc<Self>, container: Arc<Container>) {
+        if container.state().stop.is_none() {
+            return;
+        }
+        let containers = self.clone();
+        spawn(async move {
+            let _operation = container.operation.lock().await;
+            let Some(stop) = container.state().stop else {
+                return;
+            };
+            match containers.finish_stop(&container, stop).await {
+                Ok(()) => containers.emit_container(&container, "stop", []),
+                Err(error) => {
+                    tracing::error!(container = container.id, %error, "the container could not be stopped")
+                }
+            }
+        });
+    }
+
+    async fn finish_stop(&self, container: &Arc<Container>, stop: PendingStop) -> Result<()> {
         let mut watched = container.watch();
         let Some(shim) = container.shim() else {
             // It has exited, and is being cleaned up.
             return self.wait_for_end(container, &mut watched).await;
         };
-        self.send(container, &shim, signal).await?;
-        if tokio::time::timeout(grace_period, watched.wait_for(|watched| !watched.has_process))
+        if !stop.signalled {
+            self.send(container, &shim, stop.signal).await?;
+            container.update_even_if_unsaved(|state| {
+                if let Some(stop) = &mut state.stop {
+                    stop.signalled = true;
+                }
+            });
+        }
+        let left = Duration::from_millis(stop.kill_at.saturating_sub(Lease::now()));
+        if tokio::time::timeout(left, watched.wait_for(|watched| !watched.has_process))
             .await
             .is_ok()
         {

@@ -41,6 +41,11 @@ impl Containers {
         container.health.lock().expect("no panic while locked").state = load(container);
     }
 
+    /// Discards the saved health, which is that of an earlier run.
+    pub(crate) fn forget_health(&self, container: &Container) {
+        creel_failure::remove_leftover(container.dir.file(STATE_FILE));
+    }
+
     fn check_from(self: &Arc<Self>, container: &Arc<Container>, mut state: HealthState) {
         let Some(check) = container.definition().merged.healthcheck.clone() else {
             return;

@@ -7,4 +7,4 @@ mod state_file;
 
 pub use crate::definition::{Definition, MergedConfig};
 pub use dir::{ContainerDir, Loaded, removed_definition};
-pub use state::{Link, State, Status, UNKNOWN_EXIT_CODE};
+pub use state::{Link, PendingStart, PendingStop, State, Status, UNKNOWN_EXIT_CODE};

@@ -53,6 +53,24 @@ pub struct Link {
     pub name: String,
 }
 
+/// A start that is under way. It is saved before the command can run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PendingStart {
+    pub nanos: i64,
+    pub boot_id: String,
+}
+
+/// A stop that is under way. It is saved before its signal is sent.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PendingStop {
+    pub signal: i32,
+    pub signalled: bool,
+    /// When SIGKILL is due, in milliseconds of `CLOCK_BOOTTIME`.
+    pub kill_at: u64,
+}
+
 /// The variable state of a container.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -90,9 +108,26 @@ pub struct State {
     pub sandbox: String,
     /// Id of this run. The shim of the run before may still be cleaning up.
     pub run: String,
+    pub start: Option<PendingStart>,
+    pub stop: Option<PendingStop>,
 }
 
 impl State {
+    /// Ends the pending start: the command runs.
+    pub fn set_running(&mut self, pid: i32, started_nanos: i64) {
+        self.status = Status::Running;
+        self.start = None;
+        self.pid = pid;
+        self.exit_code = 0;
+        self.error.clear();
+        self.oom_killed = false;
+        self.oom_killed_nanos = None;
+        self.interrupted = None;
+        self.started_nanos = started_nanos;
+        self.finished_nanos = 0;
+        self.manually_stopped = false;
+    }
+
     /// The state of a container whose state file is unreadable: it counts as exited, and its restart policy applies.
     pub fn unknown(error: String, created_nanos: i64) -> Self {
         Self {

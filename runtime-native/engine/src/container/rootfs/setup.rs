@@ -50,7 +50,7 @@ impl Containers {
     }
 
     /// Releases a network that is not recorded in the container's state yet.
-    pub(crate) fn release_network(&self, attachment: &Attachment) {
+    fn release_network(&self, attachment: &Attachment) {
         let urgent = !attachment.ports.is_empty();
         self.networks
             .detach(&attachment.sandbox, addresses(attachment), urgent);
