@@ -26,4 +26,4 @@ export type { ManagerDependencies } from "./startup/dependencies.ts";
 export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
 export type { ManagerOptions } from "./startup/options.ts";
 export { checkState, type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
-export { type ChangeSet, changesOf, isReady, type StoreView } from "./state/store/mod.ts";
+export { ADDRESS_RELEASES, type ChangeSet, changesOf, isReady, type StoreView } from "./state/store/mod.ts";

@@ -1,4 +1,5 @@
 import { AcknowledgedChanges } from "./checks/acknowledged-changes.ts";
+import { wrongService } from "./checks/addresses.ts";
 import { whyNotConverged } from "./checks/convergence.ts";
 import { DataChecker } from "./checks/data-checker.ts";
 import { checkJobRuns } from "./checks/job-runs.ts";
@@ -84,6 +85,8 @@ async function runCommandsAndFaults(
   const check = () => {
     const view = world.view();
     if (view) data.check(view);
+    const wrong = wrongService(world);
+    if (wrong) world.fail(wrong);
     slots.check(world.machines, world.leader() !== undefined, world.time.now);
     world.time.after(CHECK_INTERVAL_MS, check);
   };

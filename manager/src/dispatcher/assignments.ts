@@ -45,8 +45,8 @@ export class AssignmentTracker {
   readonly nodeId: string;
   readonly data = new SecretTracker();
   readonly page = new PageSize();
-  /** Whether to withhold the task's stop from the node while the task drains. */
-  keepsRunning: (task: TaskRecord) => boolean = () => false;
+  /** Withholds a task's stop while it drains, and the start of the next user of its volumes. */
+  desiredState = (task: TaskRecord): TaskState => task.desiredState;
   #full = true;
   #sequence = 0;
   readonly #changed = new Set<string>();
@@ -154,7 +154,7 @@ export class AssignmentTracker {
       return;
     }
     const current: SentTask = {
-      desired: this.keepsRunning(task) ? TaskState.TASK_STATE_RUNNING : task.desiredState,
+      desired: this.desiredState(task),
       spec: task.spec,
       taskNetworks: isFinished(task) ? NO_NETWORKS : task.taskNetworks,
       live: isLive(task),

@@ -9,7 +9,7 @@ import {
   type Timer,
 } from "@creel/shared";
 import type { DispatcherServer } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { LEASES } from "@creel/shared/kinds/failover";
 import { NODE_PROBLEMS } from "@creel/shared/kinds/node-problems";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
@@ -154,6 +154,7 @@ export class Dispatcher {
     if (tables.size > 0) this.#tableChanges++;
     if (changes.full) {
       this.#draining.clear();
+      this.#draining.resume(view, this.#endpoints);
       for (const { tracker } of this.#sessions.values()) {
         tracker.resetEndpoints();
         tracker.touchAll(view);
@@ -207,7 +208,7 @@ export class Dispatcher {
     }
     for (const [id, { before, after }] of tasks) {
       if (before && after && (drained.has(after) || !affectsNode(before, after))) continue;
-      if (after && isAboutToStart(after) && this.#draining.holdSuccessor(after)) continue;
+      if (after && this.#draining.holdSuccessor(after)) continue;
       if (before) this.#markChanged(before.nodeId, id);
       if (after && after.nodeId !== before?.nodeId) this.#markChanged(after.nodeId, id);
     }
@@ -339,10 +340,6 @@ export class Dispatcher {
     this.#flushTimer = due.length > 0 ? this.#clock.after(0, () => this.#flush(due)) : undefined;
     if (this.#pending.size > 0) this.#schedule();
   }
-}
-
-function isAboutToStart({ state, desiredState }: TaskRecord): boolean {
-  return desiredState === TaskState.TASK_STATE_RUNNING && state < TaskState.TASK_STATE_STARTING;
 }
 
 /** Whether the change of a task affects its node's assignments. */

@@ -5,12 +5,13 @@ import { dataMounts, sharedData } from "@creel/shared/mount-kinds";
 import { policyOf } from "@creel/shared/policy";
 import { tasksInSlot } from "../orchestration/loops/slots.ts";
 import { mayStillServe } from "../state/node-condition.ts";
-import { acceptsTraffic, isReady, type StoreView, type TaskRecord } from "../state/store/mod.ts";
+import { acceptsTraffic, isDown, isReady, type StoreView, type TaskRecord } from "../state/store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
 
 /** Drain timeout for a task that may block its successor. It is short, but grows with the number of nodes to wait for. */
-const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), 10_000);
+const maxDelayMs = (nodes: number): Millis => Math.min(Math.max(2_000, 200 * nodes), URGENT_LIMIT_MS);
+const URGENT_LIMIT_MS = 10_000;
 /** Drain timeout while other replicas serve. By default, a node that stalls for longer is marked down. */
 const REDUNDANT_DELAY_MS = 15_000;
 /** Drain timeout for a task whose replacement is running. It blocks nothing, so it also waits for reconnecting nodes. */
@@ -39,6 +40,14 @@ interface DrainGroup {
   isReplaced: boolean;
 }
 
+/** A group's `until`, `limit` and `notBefore`, from now. */
+interface DrainTiming {
+  delay: Millis;
+  maxDelay?: Millis;
+  minDelay?: Millis;
+  isReplaced?: boolean;
+}
+
 /** The part of a session that draining reads. */
 interface NodeSession {
   open: boolean;
@@ -57,6 +66,10 @@ function isLeaving({ state, desiredState, taskNetworks }: TaskRecord): boolean {
     taskNetworks.length > 0 &&
     desiredState > TaskState.TASK_STATE_RUNNING
   );
+}
+
+function isAboutToStart({ state, desiredState }: TaskRecord): boolean {
+  return desiredState === TaskState.TASK_STATE_RUNNING && state < TaskState.TASK_STATE_STARTING;
 }
 
 /** The deadline until which the group waits for this session's node. */
@@ -104,9 +117,9 @@ export class DrainingTasks {
   readonly #clock: Clock;
   readonly #onTimeout: () => void;
   readonly #timers = new Set<Timer>();
-  readonly #replaced = new Map<string, TaskRecord>();
+  readonly #held = new Map<string, TaskRecord>();
   #groups: DrainGroup[] = [];
-  #successors: TaskRecord[] = [];
+  #successors = new Map<string, TaskRecord>();
 
   /** `onTimeout` is called when tasks may have waited long enough. */
   constructor(clock: Clock, onTimeout: () => void) {
@@ -116,13 +129,18 @@ export class DrainingTasks {
 
   /** Starts draining tasks that were just removed from the endpoint tables. `nodes` is the number of connected nodes. */
   add(tasks: TaskRecord[], view: StoreView, endpoints: Tables, nodes: number): void {
-    this.#addReplaced(replacedTasks(view, tasks), view, endpoints);
-    const others = tasks.filter((task) => !this.keepsRunning(task));
-    const redundant = new Set(redundantTasks(view, others));
-    const urgent = others.filter((task) => !redundant.has(task));
-    for (const [minDelay, group] of Map.groupBy(redundant, (task) => discoveryMs(view, task)))
-      this.#addGroup(group, endpoints, REDUNDANT_DELAY_MS, REDUNDANT_LIMIT_MS, minDelay);
-    this.#addGroup(urgent, endpoints, maxDelayMs(nodes));
+    const urgent = this.#addLingering(tasks, view, endpoints, REDUNDANT_DELAY_MS);
+    this.#addGroup(urgent, endpoints, { delay: maxDelayMs(nodes) });
+  }
+
+  /**
+   * Drains all leaving tasks again, since the previous leader may not have finished. No node is connected yet, and none that has
+   * failed with that leader is marked down, so even urgent tasks wait for the nodes' sessions.
+   */
+  resume(view: StoreView, endpoints: Tables): void {
+    const leaving = [...view.records()].filter((task) => isLeaving(task) && !isDown(view.node(task.nodeId)));
+    const urgent = this.#addLingering(leaving, view, endpoints, REPLACED_DELAY_MS);
+    this.#addGroup(urgent, endpoints, { delay: URGENT_LIMIT_MS, maxDelay: URGENT_LIMIT_MS });
   }
 
   /** Whether any task is draining. */
@@ -130,23 +148,39 @@ export class DrainingTasks {
     return this.#groups.length > 0;
   }
 
-  /** Resumes draining the replaced tasks that the previous leader may have been draining. */
-  resume(view: StoreView, endpoints: Tables): void {
-    this.#addReplaced(replacedTasks(view, [...view.records()].filter(isLeaving)), view, endpoints);
-  }
-
   /** Whether the task must keep running even if its node reconnects and receives a full set of assignments. */
   keepsRunning({ id, desiredState }: TaskRecord): boolean {
-    return this.#replaced.get(id)?.desiredState === desiredState;
+    return this.#held.get(id)?.desiredState === desiredState;
   }
 
-  #addReplaced(tasks: TaskRecord[], view: StoreView, endpoints: Tables): void {
-    for (const task of tasks) this.#replaced.set(task.id, task);
-    for (const [minDelay, group] of Map.groupBy(tasks, (task) => discoveryMs(view, task)))
-      this.#addGroup(group, endpoints, REPLACED_DELAY_MS, REPLACED_LIMIT_MS, minDelay);
+  /** The desired state that the task's node may know. `isRunning`: the node has not begun to stop it, which is never revoked. */
+  desiredState(task: TaskRecord, isRunning: boolean): TaskState {
+    if (isRunning && this.keepsRunning(task)) return TaskState.TASK_STATE_RUNNING;
+    return this.holdSuccessor(task) ? TaskState.TASK_STATE_READY : task.desiredState;
   }
 
-  #addGroup(tasks: TaskRecord[], endpoints: Tables, delay: Millis, maxDelay?: Millis, minDelay = 0): void {
+  /** Drains the tasks that are replaced or redundant, and returns the others. */
+  #addLingering(
+    tasks: TaskRecord[],
+    view: StoreView,
+    endpoints: Tables,
+    redundantDelay: Millis,
+  ): TaskRecord[] {
+    const replaced = new Set(replacedTasks(view, tasks));
+    const others = tasks.filter((task) => !replaced.has(task));
+    const redundant = new Set(redundantTasks(view, others));
+    for (const [lingering, timing] of [
+      [replaced, { delay: REPLACED_DELAY_MS, maxDelay: REPLACED_LIMIT_MS, isReplaced: true }],
+      [redundant, { delay: redundantDelay, maxDelay: REDUNDANT_LIMIT_MS }],
+    ] as const)
+      for (const [minDelay, group] of Map.groupBy(lingering, (task) => discoveryMs(view, task)))
+        this.#addGroup(group, endpoints, { ...timing, minDelay });
+    for (const task of tasks) if (!isDown(view.node(task.nodeId))) this.#held.set(task.id, task);
+    return others.filter((task) => !redundant.has(task));
+  }
+
+  #addGroup(tasks: TaskRecord[], endpoints: Tables, timing: DrainTiming): void {
+    const { delay, maxDelay, minDelay = 0, isReplaced = false } = timing;
     if (tasks.length === 0) return;
     const versions = new Map<string, number>();
     for (const { taskNetworks } of tasks) {
@@ -154,7 +188,6 @@ export class DrainingTasks {
         versions.set(networkId, endpoints.table(networkId)?.version ?? 0);
     }
     const now = elapsed(this.#clock);
-    const isReplaced = tasks.every((task) => this.keepsRunning(task));
     const group: DrainGroup = {
       tasks,
       versions,
@@ -179,8 +212,8 @@ export class DrainingTasks {
 
   /** Holds back a task that is to start while a task with one of its volumes is held; returns whether it does. */
   holdSuccessor(task: TaskRecord): boolean {
-    const isHeld = this.#hasPredecessor(task);
-    if (isHeld) this.#successors.push(task);
+    const isHeld = isAboutToStart(task) && this.#hasPredecessor(task);
+    if (isHeld) this.#successors.set(task.id, task);
     return isHeld;
   }
 
@@ -224,18 +257,18 @@ export class DrainingTasks {
     const late = nodes.filter((node) => released.some((group) => isBehind(node, group)));
     if (late.length > 0) onLate?.(late.map(({ id }) => id));
     const tasks = released.flatMap((group) => group.tasks);
-    for (const { id } of tasks) this.#replaced.delete(id);
+    for (const { id } of tasks) this.#held.delete(id);
     if (released.length > 0) this.#groups = this.#groups.filter((group) => !released.includes(group));
-    const successors = this.#successors;
-    this.#successors = [];
+    const successors = [...this.#successors.values()];
+    this.#successors.clear();
     return [...tasks, ...successors.filter((t) => !this.holdSuccessor(t))];
   }
 
   clear(): void {
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
-    this.#replaced.clear();
+    this.#held.clear();
     this.#groups = [];
-    this.#successors = [];
+    this.#successors.clear();
   }
 }

@@ -172,8 +172,7 @@ export class Session {
     await this.#refuseOldRelease(hello);
     this.tracker.data.setHeld(hello.heldData);
     const running = new Set(hello.tasks?.running);
-    // never revoke a stop that the node has already begun
-    this.tracker.keepsRunning = (task) => running.has(task.id) && draining.keepsRunning(task);
+    this.tracker.desiredState = (task) => draining.desiredState(task, running.has(task.id));
     await presence.register(this.nodeId, this.addr, hello);
     if (this.#state !== "joining") return;
     this.#state = "open";

@@ -1,5 +1,6 @@
 import type { Features } from "../feature.ts";
 import { allocator } from "../orchestration/loops/allocator/allocator.ts";
+import { addressReleases } from "../orchestration/loops/allocator/releases.ts";
 import { awaitedPorts } from "../orchestration/loops/awaited-ports/awaited-ports.ts";
 import { caRotation } from "../orchestration/loops/ca-rotation/ca-rotation.ts";
 import { clusterVersion } from "../orchestration/loops/cluster-version.ts";
@@ -43,6 +44,7 @@ export function allLoops(features: Features, { isDryRun = false } = {}): NamedLo
     { name: "host names", run: hostNames },
     { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
+    ...(isDryRun ? [] : [{ name: "address releases", run: addressReleases() }]),
     { name: "awaited ports", run: awaitedPorts },
     { name: "scheduler", run: scheduler(containerSource, awaitedTasks, features) },
     { name: "secret rotation", run: secretRotation },

@@ -89,15 +89,28 @@ describe("dispatcher/draining", () => {
       assert.equal(clock.now() / 1000 - downFor, seconds);
     });
 
-  it("a new leader holds only replaced tasks, and waits 30 s for a node without a session", () => {
-    const clock = new HandClock();
-    const draining = new DrainingTasks(clock, () => {});
-    draining.resume(viewOf([task, replacement, { ...task, id: "alone", slot: 2 } as TaskRecord]), endpoints);
-    clock.advance(29_900);
-    assert.deepEqual(release(draining, [node(6, false)]), []);
-    clock.advance(200);
-    assert.deepEqual(release(draining, [node(6, false)]), [task]);
-  });
+  const withVolume = { container: { mounts: [{ type: "volume", source: "data" }] } };
+  for (const [what, leaving, others, seconds] of [
+    ["a replaced task", task, [replacement], 30],
+    ["one of two replicas", task, [{ ...replacement, slot: 2 }], 30],
+    ["a task with a volume", { ...task, spec: withVolume }, [{ ...replacement, slot: 2 }], 10],
+    ["the only task", task, [], 10],
+  ] as [string, TaskRecord, TaskRecord[], number][])
+    it(`a new leader holds ${what} until all nodes have connected, for up to ${seconds} s`, () => {
+      const clock = new HandClock();
+      const [waits, ends] = [0, 1].map(() => new DrainingTasks(clock, () => {})) as [
+        DrainingTasks,
+        DrainingTasks,
+      ];
+      for (const draining of [waits, ends]) draining.resume(viewOf([leaving, ...others]), endpoints);
+      assert.deepEqual(release(ends, [node(7)]), [leaving]);
+      clock.advance(seconds * 1000 - 100);
+      assert.deepEqual(release(waits, [node(6, false)]), []);
+      assert.equal(waits.desiredState(leaving, true), TaskState.TASK_STATE_RUNNING);
+      assert.equal(waits.desiredState(leaving, false), TaskState.TASK_STATE_SHUTDOWN);
+      clock.advance(200);
+      assert.deepEqual(release(waits, [node(6, false)]), [leaving]);
+    });
 
   for (const [what, nodeAt, seconds] of [
     [
@@ -140,23 +153,30 @@ describe("dispatcher/draining", () => {
     draining.clear();
   });
 
-  it("a node that reconnects is not told that a replaced task with a volume is wanted", () => {
-    const old = {
-      ...task,
-      spec: { container: { mounts: [{ type: "volume", source: "data" }] } },
-    } as TaskRecord;
+  it("a node that reconnects is never told to run both a draining task and the next user of its volume", () => {
+    const old = { ...task, spec: withVolume } as TaskRecord;
+    const next = { ...replacement, spec: withVolume, state: TaskState.TASK_STATE_READY } as TaskRecord;
     const draining = new DrainingTasks(new HandClock(), () => {});
-    draining.add([old], viewOf([old, replacement]), endpoints, 2);
-    assert.ok(!draining.keepsRunning(old));
+    const told = () => [draining.desiredState(old, true), draining.desiredState(next, false)];
+    draining.resume(viewOf([old, next]), endpoints);
+    assert.deepEqual(told(), [TaskState.TASK_STATE_RUNNING, TaskState.TASK_STATE_READY]);
+    assert.deepEqual(release(draining, [node(7)]), [old, next]);
+    assert.deepEqual(told(), [TaskState.TASK_STATE_SHUTDOWN, TaskState.TASK_STATE_RUNNING]);
   });
 
   it("the next user of its volume on that node is held back with it", () => {
     const using = (id: string, source: string, nodeId = "n") =>
       ({ ...task, id, nodeId, spec: { container: { mounts: [{ type: "volume", source }] } } }) as TaskRecord;
-    const [old, next] = [using("old", "data"), using("next", "data")];
+    const starting = (...of: Parameters<typeof using>) =>
+      ({
+        ...using(...of),
+        state: TaskState.TASK_STATE_READY,
+        desiredState: TaskState.TASK_STATE_RUNNING,
+      }) as TaskRecord;
+    const [old, next] = [using("old", "data"), starting("next", "data")];
     const draining = new DrainingTasks(new HandClock(), () => {});
     draining.add([old], viewOf([]), endpoints, 1);
-    const held = [next, using("a", "other"), using("b", "data", "m")].map((each) =>
+    const held = [next, starting("a", "other"), starting("b", "data", "m")].map((each) =>
       draining.holdSuccessor(each),
     );
     assert.deepEqual(held, [true, false, false]);

@@ -6,6 +6,7 @@ export const RISK_KINDS = [
   "unfiltered-ipv6",
   "overlapping-network",
   "full-network",
+  "reused-address",
   "ineffective-setting",
   "forgotten-canary",
   "no-failover",

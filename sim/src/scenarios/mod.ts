@@ -8,6 +8,7 @@ import { followsItsLoad } from "./follows-its-load.ts";
 import { followsLabels } from "./follows-labels.ts";
 import { leadersRetire } from "./leaders-retire.ts";
 import { messagesOutOfOrder } from "./messages-out-of-order.ts";
+import { newLeadersEndpoints } from "./new-leaders-endpoints.ts";
 import { partialFaults } from "./partial-faults.ts";
 import { powerCutAtAStart } from "./power-cut-at-a-start.ts";
 import { returnsToItsVolume } from "./returns-to-its-volume.ts";
@@ -27,6 +28,7 @@ export const scenarios: Scenario[] = [
   spreadsAfterReboot,
   followsItsLoad,
   backendsFollowTasks,
+  ...newLeadersEndpoints,
   ...partialFaults,
   ...cheapMachines,
 ];

@@ -8,6 +8,7 @@ import { formatCidr, hasLeft, overlaps, parseCidr, rangesOf, type StoreView } fr
 import { fullNetworks } from "./full-networks.ts";
 import { clusterSubject, nodeSubject } from "./nodes.ts";
 import { memoryRisks } from "./out-of-memory.ts";
+import { reusedAddresses } from "./reused-addresses.ts";
 import type { StatusSource } from "./services.ts";
 
 const MAX_RISKS = 50;
@@ -18,6 +19,7 @@ export function risksOf(view: StoreView, sources: readonly StatusSource[], now: 
   return [
     ...twoManagers(view),
     ...sharedHostnames(view),
+    ...reusedAddresses(view),
     ...fullNetworks(view),
     ...overlappingNetworks(view),
     ...memoryRisks(view),

@@ -5,7 +5,7 @@ import { type Millis, maxOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Kind, type Stored, write } from "@creel/shared/kind";
 import { HEALTH_RECORDS } from "@creel/shared/kinds/health";
-import { mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
+import { ADDRESS_RELEASES, mapCoreTimes, mapTimes, type StoreView } from "../store/mod.ts";
 
 /** Smaller clock jumps are tolerated without a rewind. */
 export const MIN_STEP_MS = 10_000;
@@ -20,8 +20,11 @@ export interface StoredTimes {
   deadlines?: string[];
 }
 
-/** The kinds that the core's loops write. Features declare theirs with the hook `storedTimes`. */
-const CORE_TIMES: StoredTimes[] = [{ kind: HEALTH_RECORDS, events: ["since", "changedAt", "restartedAt"] }];
+/** The kinds that the core writes. Features declare theirs with the hook `storedTimes`. */
+const CORE_TIMES: StoredTimes[] = [
+  { kind: HEALTH_RECORDS, events: ["since", "changedAt", "restartedAt"] },
+  { kind: ADDRESS_RELEASES, events: ["releasedAt", "usedSince"] },
+];
 
 export function needsRewind(view: StoreView, now: Millis): boolean {
   return view.time - now >= MIN_STEP_MS;

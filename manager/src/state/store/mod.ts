@@ -33,6 +33,7 @@ export {
   LEFT,
 } from "./node-state.ts";
 export { findPortClash, isIngress, portName, taskPorts } from "./published-ports.ts";
+export { ADDRESS_RELEASES } from "./released-addresses.ts";
 export {
   isGlobal,
   isJob,

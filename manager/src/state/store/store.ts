@@ -8,6 +8,7 @@ import { rewindTime } from "./apply-rewind.ts";
 import * as secrets from "./apply-secrets.ts";
 import * as tasks from "./apply-tasks.ts";
 import { type ChangeSet, fullChange } from "./changes.ts";
+import { recordReleasedAddresses } from "./released-addresses.ts";
 import { readSnapshot } from "./snapshot.ts";
 import { Tables } from "./tables.ts";
 import { type Outcome, Transaction } from "./transaction.ts";
@@ -51,6 +52,7 @@ export class Store {
       const { $case, value } = kind!;
       tx.record(HANDLERS[$case](tx, value as never));
     });
+    recordReleasedAddresses(tx);
     this.index = index;
     this.time = tx.time;
     this.current = undefined;

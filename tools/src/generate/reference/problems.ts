@@ -198,6 +198,8 @@ const RISKS: Record<RiskKind, string> = {
     "a [firewall](../networking/firewall.md#if-a-firewall-blocks-your-site) blocks port 80 or 443 of a node",
   "overlapping-network":
     "a network's [subnet](../networking/networks.md#subnets-and-address-pools) overlaps one of a node's IP routes",
+  "reused-address":
+    "a node has lost contact, and a full network had to [reuse an address](network-options.md#released-addresses) that it knows",
   "full-network":
     "a network uses 80% of its IP addresses, and [cannot grow](../networking/networks.md#subnets-and-address-pools)",
   "alerts-refused": "the last [alert](../monitor/alerts.md#delivery) was not delivered to a receiver",

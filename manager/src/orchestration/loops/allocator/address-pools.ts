@@ -9,6 +9,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
+import { HeldAddresses } from "./held-addresses.ts";
 
 interface AddressPool {
   /** How many objects have each address: a waiting task may have that of its predecessor. */
@@ -35,6 +36,7 @@ export function sizeOf(network: Network): number {
 
 /** The used addresses of each network, updated with each change of the store. */
 export class AddressPools {
+  readonly held = new HeldAddresses();
   private index = -1;
   private pools = new Map<string, AddressPool>();
   private tentative: { pool: AddressPool; address: number }[] = [];
@@ -43,6 +45,7 @@ export class AddressPools {
   sync(view: StoreView, changed: ChangeSet): void {
     const isIncremental = !changed.full && changed.from === this.index;
     this.index = view.index;
+    this.held.sync(view, changed, isIncremental);
     if (!isIncremental) {
       this.rebuild(view);
       return;
@@ -62,21 +65,26 @@ export class AddressPools {
     }
   }
 
-  /** Takes a free address of the network; undefined if there is none. */
-  take(network: Network): number | undefined {
+  /** Takes a free address of the network, for a service if one is named; undefined if there is none. */
+  take(network: Network, serviceId = ""): number | undefined {
     const pool = this.poolOf(network.id);
     const spans = spansOf(network);
     const hosts = countOf(spans);
     const start = positionOf(spans, pool.last) + 1;
-    for (let i = 0; i < hosts; i++) {
-      const address = addressAt(spans, (start + i) % hosts);
-      if (pool.used.has(address)) continue;
-      count(pool, address, 1);
-      pool.last = address;
-      this.tentative.push({ pool, address });
-      return address;
+    const held: number[] = [];
+    let address: number | undefined;
+    for (let i = 0; i < hosts && address === undefined; i++) {
+      const next = addressAt(spans, (start + i) % hosts);
+      if (pool.used.has(next)) continue;
+      if (this.held.has(network.id, next)) held.push(next);
+      else address = next;
     }
-    return undefined;
+    address ??= this.held.reuse(network.id, held, serviceId);
+    if (address === undefined) return undefined;
+    count(pool, address, 1);
+    pool.last = address;
+    this.tentative.push({ pool, address });
+    return address;
   }
 
   /** Takes the requested address; false if it is not in a subnet of the network, or has other holders than the `known` ones. */

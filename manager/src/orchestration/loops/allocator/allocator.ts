@@ -24,6 +24,7 @@ import {
   inBatches,
   isIngress,
   isWanted,
+  parseIp,
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
@@ -99,7 +100,7 @@ class AllocationRound {
     const subnets = [...networks, ...this.grown.values()].flatMap((value): Action[] =>
       value ? [{ kind: { $case: "allocateNetwork", value } }] : [],
     );
-    return subnets.concat(actions);
+    return subnets.concat(this.pool.held.reuses(), actions);
   }
 
   private addSubnet({ networkId, vni, subnet, gateway }: AllocateNetwork) {
@@ -164,7 +165,7 @@ class AllocationRound {
     const withVip = service.spec?.endpoint?.mode === "dnsrr" ? [] : this.networksOf(service);
     for (const networkId of new Set(withVip.map((each) => each.networkId))) {
       const previous = service.virtualIps.find((v) => v.networkId === networkId)?.address;
-      const address = previous ?? this.requested(service, networkId) ?? this.take(networkId);
+      const address = previous ?? this.requested(service, networkId) ?? this.take(networkId, service.id);
       if (address === undefined) return this.noAddress(networkId);
       virtualIps.push({ networkId, address });
     }
@@ -208,7 +209,7 @@ class AllocationRound {
   private attach(service: Service, task: TaskRecord): TaskAttachment[] | string {
     const attachments: TaskAttachment[] = [];
     for (const { networkId, aliases } of this.networksOf(service, task.spec)) {
-      const address = this.keep(service, task, networkId) ?? this.take(networkId);
+      const address = this.keep(service, task, networkId) ?? this.take(networkId, service.id);
       if (address === undefined) return this.noAddress(networkId);
       attachments.push({ networkId, address, aliases });
     }
@@ -220,7 +221,12 @@ class AllocationRound {
     const network = this.networks.get(networkId);
     if (!network || networkId === this.ingress) return undefined;
     const kept = keptAddress(this.view, service, task, networkId, this.now, this.removed);
-    return kept && this.pool.claim(network, kept.address, kept.holders) ? kept.address : undefined;
+    if (
+      !kept ||
+      (this.pool.held.wasAnothers(networkId, parseIp(kept.address) ?? 0, service.id) && kept.holders === 0)
+    )
+      return undefined;
+    return this.pool.claim(network, kept.address, kept.holders) ? kept.address : undefined;
   }
 
   /** The networks of a task spec, and the ingress network if the service publishes a port there. */
@@ -231,9 +237,9 @@ class AllocationRound {
     return all;
   }
 
-  private take(networkId: string): string | undefined {
+  private take(networkId: string, serviceId?: string): string | undefined {
     const network = this.networks.get(networkId);
-    const address = network && this.pool.take(this.grow(network));
+    const address = network && this.pool.take(this.grow(network), serviceId);
     return address === undefined ? undefined : formatIp(address);
   }
 
