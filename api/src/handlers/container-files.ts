@@ -3,7 +3,7 @@ import { CreateContainerSchema } from "@creel/shared/api/container-config";
 
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { receiveArchive, sendArchive } from "../http/archive.ts";
+import { admitTransfer, receiveArchive, sendArchive } from "../http/archive.ts";
 import { checkPath, flag, type Query, text, texts } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
@@ -33,6 +33,8 @@ export function containerFileHandlers(rest: RestTable, context: ApiContext): voi
     const path = checkPath("path", text(query, "path"));
     if (path === "") throw invalid("missing required parameter: path");
     return withComposeName(context, name, async (id) => {
+      // on a stopped container, this waits for the transfers before it
+      using _ = admitTransfer();
       reply.header("X-Docker-Container-Path-Stat", toPathStat(await containers.statPath({ id, path })));
       return { id, path };
     });

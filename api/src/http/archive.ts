@@ -8,6 +8,17 @@ import { handOverBody, handOverResponse } from "./hand-over.ts";
 import { connectStreamSocket, sendBody } from "./proxy.ts";
 import { disconnectSignal, openStream } from "./stream.ts";
 
+/** The engine has threads for more, which are left to the node's own work. */
+export const MAX_TRANSFERS = 128;
+let transfers = 0;
+
+/** Counts a client's transfer, or refuses it. */
+export function admitTransfer(): Disposable {
+  if (transfers >= MAX_TRANSFERS) throw new CreelError("too_many_transfers", { max: MAX_TRANSFERS });
+  transfers++;
+  return { [Symbol.dispose]: () => void transfers-- };
+}
+
 /**
  * Sends an archive from the engine. An error before the first byte becomes an error response; a later one
  * aborts the connection, so that the client does not mistake a truncated archive for a complete one.
@@ -17,6 +28,7 @@ export async function sendArchive(
   reply: FastifyReply,
   read: (options: { signal: AbortSignal }) => AsyncIterable<Progress>,
 ): Promise<void> {
+  using _ = admitTransfer();
   try {
     for await (const { kind } of read({ signal: disconnectSignal(reply.raw) })) {
       if (kind?.$case !== "socket") continue;
@@ -47,6 +59,7 @@ export async function* receiveArchive(
   };
   let sending: Promise<void> | undefined;
   try {
+    using _ = admitTransfer();
     for await (const event of progress) {
       // the engine detects a body that is truncated or does not come, and reports the error
       if (event.kind?.$case === "socket") sending = send(event.kind.value).catch(() => {});

@@ -74,7 +74,19 @@ function fastifyRoute(entries: NonEmpty<RestEntry>, { identify, guards, planned 
       });
       await checkCall(guards, call);
     },
-    handler: (request, reply) => served.get(request)!.entry.handler(request, reply),
+    handler(request, reply) {
+      const fail = (error: unknown): never => {
+        // Fastify leaves a hijacked response to its handler, so the client would wait for ever.
+        if (reply.sent && !reply.raw.writableEnded) reply.raw.destroy();
+        throw error;
+      };
+      try {
+        const result = served.get(request)!.entry.handler(request, reply);
+        return result instanceof Promise ? result.catch(fail) : result;
+      } catch (error) {
+        return fail(error);
+      }
+    },
     async preSerialization(request, { statusCode }, body: unknown) {
       const call = served.get(request)?.call;
       if (!call || statusCode >= 400) return body;

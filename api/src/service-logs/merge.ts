@@ -1,10 +1,12 @@
 import { type Clock, sleep } from "@creel/shared";
 import type { LogLine } from "./lines.ts";
 
-/** How many bytes a source may buffer while it waits for the others. */
-const MAX_WAITING = 1 << 20;
-/** The size of a batch in bytes. */
-const BATCH = 64 << 10;
+/** How much memory a source may take while it waits for the others, or for a client that has stopped reading. */
+const MAX_WAITING = 128 << 10;
+/** The same for a batch. */
+const BATCH = 256 << 10;
+/** A line's objects take more memory than its text. */
+const memoryOf = ({ text }: LogLine): number => text.length + 256;
 /** While following: how long the other sources wait for an idle one, in milliseconds. */
 const QUIET = 300;
 /** The same for a new source, which may have a large backlog. */
@@ -37,7 +39,7 @@ export class LogSource {
   async push(lines: Iterable<LogLine>, now: number): Promise<void> {
     for (const line of lines) {
       this.#lines.push(line);
-      this.#bytes += line.text.length + 64;
+      this.#bytes += memoryOf(line);
     }
     this.#quietSince = now;
     this.#changed();
@@ -77,7 +79,7 @@ export class LogSource {
 
   take(now: number): LogLine {
     const line = this.#lines[this.#at++]!;
-    this.#bytes -= line.text.length + 64;
+    this.#bytes -= memoryOf(line);
     if (this.#at === this.#lines.length) {
       this.#lines.length = 0;
       this.#at = 0;
@@ -155,7 +157,7 @@ export class LogMerger {
       // the next lines often come from the same task
       do {
         const line = first.take(now);
-        bytes += line.text.length;
+        bytes += memoryOf(line);
         batch.push([line, first]);
       } while (bytes < BATCH && first.head && (!second || first.head.time <= second.time));
     }

@@ -69,6 +69,7 @@ error_codes! {
     RegistryBadContent = "registry_bad_content", Internal;
     UnsupportedImage = "unsupported_image", InvalidArgument;
     Unsupported = "unsupported", Unimplemented;
+    TooManyTransfers = "too_many_transfers", ResourceExhausted;
     DiskFull = "disk_full", ResourceExhausted;
     Stopped = "stopped", Unavailable;
     Internal = "internal", Internal;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use crate::blocking::blocking;
+use crate::blocking::TransferThread;
 use crate::error::{EngineError, Result};
 use crate::proto::{Progress, ProgressDone, ProgressLine, progress::Kind};
 use crate::spawn::spawn;
@@ -30,8 +30,8 @@ fn text(stream: String) -> Kind {
 }
 
 impl StreamSockets {
-    /// Offers a socket, waits for the connection, and runs `work` with `owner` and the connection on a blocking
-    /// thread.
+    /// Offers a socket, waits for the connection, and runs `work` with `owner` and the connection on a thread of its
+    /// own.
     pub(crate) fn transfer<T: Send + Sync + 'static>(
         &self,
         owner: &Arc<T>,
@@ -40,6 +40,7 @@ impl StreamSockets {
         + 'static,
     ) -> Result<ProgressStream> {
         let (sender, receiver) = mpsc::channel(QUEUE);
+        let thread = TransferThread::reserve()?;
         let socket = self.offer()?;
         let first = message(Kind::Socket(socket.path()));
         let owner = owner.clone();
@@ -57,13 +58,14 @@ impl StreamSockets {
                 return;
             };
             let worker = sender.clone();
-            let done = blocking(move || {
-                let stream = stream
-                    .into_blocking()
-                    .map_err(|e| EngineError::io("use the socket", e))?;
-                work(&owner, stream, &worker)
-            })
-            .await;
+            let done = thread
+                .run(move || {
+                    let stream = stream
+                        .into_blocking()
+                        .map_err(|e| EngineError::io("use the socket", e))?;
+                    work(&owner, stream, &worker)
+                })
+                .await;
             match done {
                 Ok((lines, done)) => {
                     for line in lines {

@@ -46,8 +46,12 @@ pub async fn run(config: Config) -> Result<()> {
         served.lock.exit_if_replaced();
         grpc::serve(served.clone(), request)
     });
-    let serve =
-        Server::builder().serve_with_incoming_shutdown(service, UnixListenerStream::new(listener), async {
+    let serve = Server::builder()
+        // h2's limits against abuse would close creeld's one connection after a pause of the engine, in which cancelled calls
+        // and small requests pile up. That for small frames grows with the window.
+        .http2_max_pending_accept_reset_streams(Some(usize::MAX))
+        .initial_connection_window_size(1 << 30)
+        .serve_with_incoming_shutdown(service, UnixListenerStream::new(listener), async {
             // A sender that is dropped ends the server too.
             let _ = asked.await;
         });

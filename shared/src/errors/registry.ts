@@ -69,6 +69,11 @@ export const ERRORS = {
   no_such_container: { ...NOT_FOUND, text: "No such container: {id}" },
   no_such_image: { ...NOT_FOUND, text: "No such image: {ref}" },
   no_such_blob: { ...NOT_FOUND, text: "blob {digest} not found on this node" },
+  too_many_transfers: {
+    ...EXHAUSTED,
+    text: "this node has reached its limit of {max} transfers at once",
+    hint: "end a save, load, export or cp whose client has stopped, or try again later",
+  },
   content_busy: {
     ...EXHAUSTED,
     text: "this node has reached its limit of image content sent to other nodes at once",

@@ -12,7 +12,7 @@ use super::handle::Build;
 use super::pipe::pipe;
 use super::reply::{BuildReplies, Replies};
 use super::session::session_error;
-use crate::blocking::blocking;
+use crate::blocking::{blocking, transferring};
 use crate::build::Builds;
 use crate::error::{EngineError, Result};
 use crate::proto::{BuildTransfer, ExportFilesRequest, FileSource, build_reply::Kind, file_source};
@@ -89,12 +89,12 @@ impl Builds {
             (_, "") => {
                 let stream = self.accept_archive(&replies).await?;
                 let writing = move || write_tar(root, max_mtime, stream, replies).map(|(bytes, _)| bytes);
-                blocking(writing).await?
+                transferring(writing).await?
             }
             (_, session) => {
                 let client = self.sessions.get(session).await?;
                 let (writer, reader) = pipe();
-                let writing = blocking(move || {
+                let writing = transferring(move || {
                     let (_, writer) = write_tar(root, max_mtime, writer, replies)?;
                     writer
                         .finish()

@@ -17,7 +17,7 @@ use super::pipe::pipe;
 use super::reply::{BuildReplies, Replies, Reported};
 use super::session::session_error;
 use super::write::files_error;
-use crate::blocking::blocking;
+use crate::blocking::transferring;
 use crate::build::Builds;
 use crate::error::storage_error;
 use crate::error::{EngineError, Result};
@@ -68,7 +68,7 @@ impl Builds {
             let failed = |e| EngineError::io("use the socket", e);
             let _interrupt = Interrupt(stream.try_clone().map_err(failed)?);
             let reported = Reported::new(stream, replies);
-            let files = blocking(move || receive_archive(&build, reported, &target));
+            let files = transferring(move || receive_archive(&build, reported, &target));
             Ok(Kind::Files(files.await?))
         })
     }
@@ -88,7 +88,8 @@ impl Builds {
             .map_err(session_error)?;
         let (writer, reader) = pipe();
         let target = build.new_path();
-        let unpacking = blocking(move || receive_archive(&build, Reported::new(reader, replies), &target));
+        let unpacking =
+            transferring(move || receive_archive(&build, Reported::new(reader, replies), &target));
         let (copied, unpacked) = tokio::join!(writer.copy(upload), unpacking);
         match copied {
             // The archive was not read to its end.

@@ -19,6 +19,7 @@ mod policies;
 mod recovery;
 mod requests;
 mod shim_signals;
+mod stalled_clients;
 mod streams;
 mod test_engine;
 mod transfers;

@@ -16,7 +16,7 @@ use creel_runtime::user_namespace::{IdMap, as_root_of};
 use creel_storage::{Owners, Placement, of_the_kernel, place, write_archive};
 use rustix::fs::{AtFlags, FileType, Stat};
 
-use crate::blocking::blocking;
+use crate::blocking::transferring;
 use crate::container::Container;
 use crate::container::Containers;
 use crate::container::errors::runtime_error;
@@ -44,7 +44,7 @@ impl Containers {
     pub async fn stat_path(self: &Arc<Self>, request: PathRef) -> Result<PathStat> {
         let container = self.index.find(&request.id)?;
         let containers = self.clone();
-        blocking(move || {
+        transferring(move || {
             containers.with_container_root(&container, |root, _| {
                 let found = find(root, &request)?;
                 describe(&found, &request.path)
