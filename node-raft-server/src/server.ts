@@ -18,8 +18,6 @@ import type {
 
 const MAX_PROPOSALS = 4096;
 const MAX_PROPOSAL_BYTES = 128 << 20;
-/** A learner can be promoted if it is at most this many entries behind. */
-const MAX_LEARNER_LAG = 64;
 const CATCH_UP_POLL_MS = 50;
 /** Timeout of linearizable reads, in election timeouts. */
 const READ_TIMEOUT_ELECTIONS = 5;
@@ -53,6 +51,7 @@ class Server implements RaftServer {
   #error: CreelError | undefined;
   #ticker: Timer | undefined;
   #ticks = 0;
+  #parts = 0;
   /** Accumulates fractions of a tick while the election timeout is extended. */
   #partialTick = 0;
   #idleTicks = 0;
@@ -86,6 +85,7 @@ class Server implements RaftServer {
         this.#pace.onMessage(from, stall);
         return this.receive(from, message);
       },
+      partArrived: () => void this.#parts++,
       stall: () => this.#pace.own,
       unreachable: (id) => this.#native?.unreachable(id),
       snapshotSent: (id, arrived) => this.#native?.snapshotSent(id, arrived),
@@ -196,6 +196,10 @@ class Server implements RaftServer {
     return { ...this.#status!, applied: this.#stream.appliedIndex };
   }
 
+  received(): number {
+    return this.#parts + this.status().lastIndex;
+  }
+
   stalls(): (Stall & { id: number })[] {
     return this.#pace.stalls();
   }
@@ -256,14 +260,24 @@ class Server implements RaftServer {
     return others.sort((a, b) => b.matched - a.matched)[0]?.id;
   }
 
+  /**
+   * A learner has caught up once it gets all that the log had within an election timeout. A voter that takes longer would delay
+   * commits, and heartbeats would wait behind its entries until the leader steps down.
+   */
   async #waitForLearner(id: number): Promise<void> {
     const ms = this.#options.promoteTimeoutMs ?? 30_000;
     const progress = (): PeerProgress | undefined => this.#status?.progress.find((p) => p.id === id);
+    const nextRound = () => ({
+      // the status may be a tick older than what was applied
+      index: Math.max(this.status().lastIndex, this.#stream.appliedIndex),
+      until: elapsed(this.#clock) + this.#pace.timeoutMs,
+    });
+    let round = nextRound();
     const caughtUp = () => {
       this.#requireLeader();
+      if (elapsed(this.#clock) > round.until) round = nextRound();
       const found = progress();
-      if (!found?.active || found.snapshot) return false;
-      return found.matched > 0 && found.matched + MAX_LEARNER_LAG >= this.#status!.commit;
+      return found?.active === true && !found.snapshot && found.matched >= round.index;
     };
     if (!(await this.#until(caughtUp, ms))) throw new CreelError("timeout", { what: `raft node ${id}`, ms });
   }

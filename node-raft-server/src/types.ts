@@ -91,6 +91,8 @@ export interface RaftServer {
   /** Starts an election without waiting for the election timeout. */
   campaign(): void;
   status(): RaftStatus;
+  /** A number that grows while this node receives the log, also in the middle of a long snapshot. */
+  received(): number;
   /** The stalls of slow members, among this node and those that have sent it messages. */
   stalls(): (Stall & { id: number })[];
   /**
@@ -113,6 +115,8 @@ export interface RaftServer {
 export interface Inbound {
   /** Delivers a message from the node `from`; returns false if it was dropped. */
   deliver(from: number, message: Uint8Array, stall?: Stall): boolean;
+  /** A part of a long message has arrived. */
+  partArrived?(): void;
   /** This node's current stall, which is sent with each message. */
   stall?(): Stall | undefined;
   /** A message to that node was lost. */
@@ -123,7 +127,7 @@ export interface Inbound {
 
 /** Sends messages to other nodes. */
 export interface Transport {
-  /** Never blocks and may drop messages. Calls `Inbound.snapshotSent` for each snapshot. `to.address` may be empty. */
+  /** Never blocks and may drop messages. Reports the end of each snapshot's transfer to `Inbound.snapshotSent`. `to.address` may be empty. */
   send(to: Peer, message: Uint8Array, snapshot: boolean): void;
   /**
    * Announces this node's address to a peer, without a Raft message. For transports whose addresses can

@@ -28,6 +28,7 @@ export class TestNode {
   #grpc: Server | undefined;
   #loop: Promise<void> | undefined;
   applied = 0;
+  snapshotsSent = 0;
 
   constructor(id: number, dir: string) {
     this.peer = { id, address: "" };
@@ -62,7 +63,15 @@ export class TestNode {
       id: this.peer.id,
       clock: systemClock,
       minFreeBytes: 0,
-      transport: grpc.transport,
+      transport: (inbound) => {
+        const transport = grpc.transport(inbound);
+        const send = transport.send.bind(transport);
+        transport.send = (to, message, snapshot) => {
+          if (snapshot) this.snapshotsSent++;
+          send(to, message, snapshot);
+        };
+        return transport;
+      },
       ...options,
     });
     try {

@@ -9,7 +9,7 @@ import type { Replica } from "../state/replica/replica.ts";
 import type { ManagerOptions } from "./options.ts";
 import { requestJoin } from "./raft-member.ts";
 
-/** How long a new manager waits for each of: a leader, the log, and its promotion to voter. */
+/** How long a new manager waits for each of: a leader, the next part of the log, and its promotion to voter. */
 const JOIN_TIMEOUT_MS = 60_000;
 /** How long a restarted manager waits for a leader before it serves without one: the others may start later. */
 const RESUME_TIMEOUT_MS = 5_000;
@@ -55,12 +55,15 @@ export class Startup {
   /** Retries timed-out reads, since receiving and applying the whole log can exceed the read timeout. */
   async #catchUp(): Promise<void> {
     const { clock } = this.#options;
-    const deadline = elapsed(clock) + JOIN_TIMEOUT_MS;
+    let received = this.#raft.received();
+    let deadline = elapsed(clock) + JOIN_TIMEOUT_MS;
     for (;;) {
       try {
         await this.#replica.linearizableView();
         return;
       } catch (error) {
+        if (received !== this.#raft.received()) deadline = elapsed(clock) + JOIN_TIMEOUT_MS;
+        received = this.#raft.received();
         if (!isCreelError(error, "timeout") || this.#stopped.aborted || elapsed(clock) >= deadline)
           throw error;
       }

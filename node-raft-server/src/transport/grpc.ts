@@ -125,6 +125,7 @@ class Grpc implements Transport {
           check = this.#admit(call, frame);
           this.#onSenderRunning(frame);
         }
+        if (frame.more && frame.data.length > 0) this.inbound?.partArrived?.();
         const message = assembler.add(frame);
         if (!message) return;
         const accepted = this.inbound!.deliver(frame.from, message, frame.stall);

@@ -10,6 +10,8 @@ const MAX_BACKOFF_MS = 500;
 /** For the receiver to accept a new stream. Doubles with each attempt, for slow machines. */
 const MIN_ACCEPT_TIMEOUT_MS = 2_000;
 const MAX_ACCEPT_TIMEOUT_MS = 6_000;
+/** A message that is to be acknowledged may take any time, but is lost if no frame leaves for this long. */
+const STALL_TIMEOUT_MS = 60_000;
 
 export interface OutgoingStreamOptions {
   from: number;
@@ -22,7 +24,7 @@ export interface OutgoingStreamOptions {
   stall: () => Stall | undefined;
   maxMessages: number;
   maxBytes: number;
-  /** Whether messages are acknowledged: then `onLost` or `onArrived` is called for each. */
+  /** Whether messages are acknowledged by `onLost` or `onArrived`. While one is under way, it stands in for further ones. */
   acknowledge: boolean;
   onLost: () => void;
   onArrived: () => void;
@@ -50,6 +52,7 @@ export class OutgoingStream {
   #failures = 0;
   #backoffTimer: Timer | undefined;
   #acceptTimer: Timer | undefined;
+  #stallTimer: Timer | undefined;
   #acceptTimeoutMs = MIN_ACCEPT_TIMEOUT_MS;
   #closed = false;
 
@@ -58,6 +61,7 @@ export class OutgoingStream {
   }
 
   send(data: Uint8Array): void {
+    if (this.#awaiting.size > 0) return;
     const { maxMessages, maxBytes, onLost: lost } = this.#options;
     const full =
       this.#queue.length >= maxMessages || (this.#bytes > 0 && this.#bytes + data.length > maxBytes);
@@ -70,6 +74,7 @@ export class OutgoingStream {
     this.#queue.push({ data, offset: 0, number: this.#number });
     this.#bytes += data.length;
     if (this.#options.acknowledge) this.#awaiting.add(this.#number);
+    this.#watchProgress();
     this.#pump();
   }
 
@@ -83,7 +88,9 @@ export class OutgoingStream {
   close(): void {
     this.#closed = true;
     this.#backoffTimer?.cancel();
+    const isAwaited = this.#awaiting.size > 0;
     this.#drop();
+    if (isAwaited) this.#options.onLost();
   }
 
   #open(): Exchange {
@@ -103,6 +110,7 @@ export class OutgoingStream {
     });
     stream.on("data", (ack: RaftAck) => {
       if (!this.#awaiting.delete(ack.message)) return;
+      this.#watchProgress();
       if (ack.accepted) this.#options.onArrived();
       else this.#options.onLost();
     });
@@ -120,7 +128,7 @@ export class OutgoingStream {
       const message = this.#queue[0]!;
       const end = Math.min(message.offset + MAX_FRAME_BYTES, message.data.length);
       const more = end < message.data.length;
-      const fits = this.#stream.write({
+      const frame = {
         from: this.#options.from,
         to: this.#options.to,
         address: this.#sentAddress ? "" : this.#options.address,
@@ -129,7 +137,8 @@ export class OutgoingStream {
         more,
         stall: this.#options.stall(),
         acknowledge: this.#options.acknowledge,
-      });
+      };
+      const fits = this.#stream.write(frame, () => this.#watchProgress());
       this.#sentAddress = true;
       message.offset = end;
       if (!more) {
@@ -138,6 +147,12 @@ export class OutgoingStream {
       }
       this.#blocked = !fits;
     }
+  }
+
+  #watchProgress(): void {
+    this.#stallTimer?.cancel();
+    if (this.#awaiting.size > 0)
+      this.#stallTimer = this.#options.clock.after(STALL_TIMEOUT_MS, () => this.#onBroken());
   }
 
   #onBroken(): void {
@@ -153,6 +168,7 @@ export class OutgoingStream {
 
   #drop(): void {
     this.#acceptTimer?.cancel();
+    this.#stallTimer?.cancel();
     const [stream, client] = [this.#stream, this.#client];
     this.#stream = this.#client = undefined;
     stream?.cancel();

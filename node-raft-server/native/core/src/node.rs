@@ -84,7 +84,6 @@ pub struct Node {
     pub(crate) writing: Option<SnapshotHead>,
     pub(crate) helpers: Vec<JoinHandle<()>>,
     pub(crate) ticks: u64,
-    pub(crate) snapshots_since: HashMap<u64, u64>,
     /// The tick of the last message from each node.
     last_message: HashMap<u64, u64>,
     boot: [u8; 8],
@@ -160,7 +159,6 @@ impl Node {
             writing: None,
             helpers: Vec::new(),
             ticks: 0,
-            snapshots_since: HashMap::new(),
             last_message: HashMap::new(),
             boot,
             library_log,
@@ -281,6 +279,7 @@ impl Node {
                     self.events.push(Event::Failed { id, error });
                 }
                 Command::Tick => self.ticked = true,
+                Command::SnapshotSent { peer, ok } => self.snapshot_sent(peer, ok),
                 _ => {}
             }
             return;
@@ -299,14 +298,7 @@ impl Node {
             Command::Campaign => drop(self.raw.campaign()),
             Command::Receive { from, message } => self.receive(from, &message),
             Command::Unreachable { peer } => self.raw.report_unreachable(peer),
-            Command::SnapshotSent { peer, ok } => {
-                let status = if ok {
-                    SnapshotStatus::Finish
-                } else {
-                    SnapshotStatus::Failure
-                };
-                self.raw.report_snapshot(peer, status);
-            }
+            Command::SnapshotSent { peer, ok } => self.snapshot_sent(peer, ok),
             Command::Snapshot {
                 id,
                 index,
@@ -321,6 +313,16 @@ impl Node {
             }
             Command::Consumed { .. } | Command::Stop => {}
         }
+    }
+
+    /// Only this report ends the wait for a snapshot, since only the transport sees whether it makes progress.
+    fn snapshot_sent(&mut self, peer: u64, ok: bool) {
+        let status = if ok {
+            SnapshotStatus::Finish
+        } else {
+            SnapshotStatus::Failure
+        };
+        self.raw.report_snapshot(peer, status);
     }
 
     fn answer(&mut self, id: u64, act: impl FnOnce(&mut Self) -> Result<()>) {
@@ -339,7 +341,6 @@ impl Node {
         self.raw.tick();
         if self.ticks.is_multiple_of(self.options.election_ticks as u64) {
             self.check_disk();
-            self.abandon_snapshots();
         }
     }
 

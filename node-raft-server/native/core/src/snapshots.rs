@@ -1,15 +1,10 @@
 //! Snapshots of the state machine: written on a separate thread; afterwards the log before them is compacted.
 
-use raft::{ProgressState, SnapshotStatus};
-
 use crate::command::Command;
 use crate::error::{Code, Error, Result};
 use crate::event::Event;
 use crate::node::Node;
 use crate::snapshot_file::SnapshotHead;
-
-/// A sent snapshot without a report of its arrival counts as lost after this many election timeouts.
-const SNAPSHOT_TIMEOUT: u64 = 60;
 
 impl Node {
     pub(crate) fn snapshot(&mut self, id: u64, index: u64, data: Vec<u8>) -> Result<()> {
@@ -86,25 +81,5 @@ impl Node {
         self.helpers.retain(|h| !h.is_finished());
         let thread = std::thread::Builder::new().name(name.into()).spawn(work);
         self.helpers.extend(thread.ok());
-    }
-
-    pub(crate) fn abandon_snapshots(&mut self) {
-        let sending: Vec<u64> = self
-            .raw
-            .raft
-            .prs()
-            .iter()
-            .filter(|(_, p)| p.state == ProgressState::Snapshot)
-            .map(|(id, _)| *id)
-            .collect();
-        self.snapshots_since.retain(|id, _| sending.contains(id));
-        let limit = SNAPSHOT_TIMEOUT * self.options.election_ticks as u64;
-        for id in sending {
-            let since = *self.snapshots_since.entry(id).or_insert(self.ticks);
-            if self.ticks - since > limit {
-                self.snapshots_since.remove(&id);
-                self.raw.report_snapshot(id, SnapshotStatus::Failure);
-            }
-        }
     }
 }
