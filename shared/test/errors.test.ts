@@ -16,6 +16,13 @@ describe("errors", () => {
     assert.equal(received.code, "published_port_taken");
     assert.equal(received.message, "port '80' is already in use by service 'web' as an ingress port");
   });
+  it("can be sent by gRPC whatever their text", () => {
+    for (const message of ["😀".repeat(2_000), `a${"😀".repeat(2_000)}`, "half \ud83d"]) {
+      const { details } = toGrpc(new CreelError("conflict", { message }), { leader: "bücher.example:2377" });
+      // as grpc-js does
+      assert.ok(decodeURI(encodeURI(details)).startsWith(message.slice(0, 5)));
+    }
+  });
   it("have text without the engine's escapes", () => {
     assert.match(fromGrpc({ details: "Get http://r/search%3Fq=a%23b" }, "engine").message, /search\?q=a#b$/);
   });

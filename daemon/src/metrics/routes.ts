@@ -15,6 +15,11 @@ export function addRouteMetrics(scrape: Scrape, routes: RouteMetrics[]): void {
     "Requests retried on another task or connection",
     routes.map(({ Route, Retries }) => [{ route: Route }, Retries]),
   );
+  scrape.counter(
+    "creel_route_dropped_total",
+    "Requests whose client left before the response began",
+    routes.map(({ Route, Dropped = 0 }) => [{ route: Route }, Dropped]),
+  );
   scrape.histogram(
     "creel_route_request_duration_seconds",
     "Time until a route's response headers",

@@ -55,5 +55,17 @@ if (process.env.GRPC) {
     respond(ending === status.OK ? null : { code: ending }, Buffer.from(hostname()));
   };
   grpc.register("/test.Echo/End", end, same, same, "unary");
+  // reads nothing for a while, and then counts the messages
+  const count: import("@grpc/grpc-js").handleClientStreamingCall<Buffer, Buffer> = (call, respond) => {
+    let messages = 0;
+    call.on("end", () => respond(null, Buffer.from(`${messages}`)));
+    setTimeout(() => call.on("data", () => messages++), 2_000);
+  };
+  grpc.register("/test.Echo/Count", count, same, same, "clientStream");
+  // responds unless the request names this host
+  const hang: typeof end = (call, respond) => {
+    if (String(call.request) !== hostname()) respond(null, Buffer.from(hostname()));
+  };
+  grpc.register("/test.Echo/Hang", hang, same, same, "unary");
   grpc.bindAsync("0.0.0.0:9000", ServerCredentials.createInsecure(), () => {});
 }

@@ -25,6 +25,27 @@ export class GrpcVisitor implements Disposable {
     );
   }
 
+  /** Streams small messages to a busy task, and resolves with the number that it has counted. */
+  count(messages: number): Promise<number> {
+    return new Promise((resolve, reject) => {
+      const call = this.#client.makeClientStreamRequest("/test.Echo/Count", same, same, (error, counted) =>
+        error ? reject(error) : resolve(Number(String(counted))),
+      );
+      for (let i = 0; i < messages; i++) call.write(Buffer.from("tick"));
+      call.end();
+    });
+  }
+
+  /** A call that the task with this host name never answers. Resolves with its status. */
+  hangAt(hostname: string, timeoutMs: number): Promise<status> {
+    const options = { deadline: Date.now() + timeoutMs };
+    return new Promise((resolve) =>
+      this.#client.makeUnaryRequest("/test.Echo/Hang", same, same, Buffer.from(hostname), options, (error) =>
+        resolve(error?.code ?? status.OK),
+      ),
+    );
+  }
+
   echo(): ClientDuplexStream<Buffer, Buffer> {
     return this.#client.makeBidiStreamRequest("/test.Echo/Echo", same, same);
   }

@@ -235,6 +235,34 @@ describe("the replicas behind a route", () => {
     assert.equal(strict.code, 0, strict.stdout + strict.stderr);
   });
 
+  it("are ejected if gRPC calls pass their deadline, which is logged and no error", async () => {
+    const { lab } = fixture;
+    await removeServices(lab);
+    await createSite(lab, "calls", { hosts: "calls.internal", port: "9000" }, "--env", "GRPC=1", ...THREE);
+    using visitor = new GrpcVisitor(address(0), "calls.internal", await siteAuthority(lab));
+    const expired = async (timeoutMs: number): Promise<number> => {
+      let count = 0;
+      for (let i = 0; i < 6; i++)
+        if ((await visitor.hangAt("r2", timeoutMs)) === status.DEADLINE_EXCEEDED) count++;
+      return count;
+    };
+    await until("it serves", async () => (await visitor.call(status.OK, "trailers")) === status.OK);
+    await until("the second replica gets calls", async () => (await expired(500)) > 0);
+    for (let round = 0; round < 4; round++)
+      assert.ok((await expired(500)) > 0, "short deadlines eject nothing");
+    await until("it is ejected", async () => (await expired(1_500)) === 0);
+    await eventually("the calls are logged and counted", async () => {
+      const log = await cli().ok("route", "logs", "calls.internal");
+      assert.match(log, /Hang 499 [\d.]+ms \(grpc-status 4, calls\.2, /);
+      assert.doesNotMatch(log, /Hang .*error/);
+      const proxies = await lab
+        .rest("node1")
+        .get<{ Routes: { Dropped?: number }[] }[]>("/creel/routes/proxies");
+      assert.ok(proxies.some(({ Routes }) => Routes.some(({ Dropped = 0 }) => Dropped > 0)));
+    });
+    await until("status names it", async () => /calls\.2/.test(await statusText()));
+  });
+
   it("keep their streams through a short outage of their node, and end them when it is lost", async () => {
     const { lab } = fixture;
     await removeServices(lab);

@@ -269,6 +269,11 @@ describe("routes", () => {
       assert.match(await own().ok("why", "service", "shop"), /shop\.1: \d+ requests, 2 errors, mean latency/);
     });
 
+    it("carry a stream of many small gRPC messages to a busy task", async () => {
+      using visitor = new GrpcVisitor(first(), "rpc.internal", ca);
+      assert.equal(await visitor.count(30_000), 30_000);
+    });
+
     it("tell tasks the client's address, which only trusted proxies can change", async () => {
       const machine = first().replace(/\d+$/, "1");
       const headers = {

@@ -68,7 +68,9 @@ export interface RouteMetrics extends ResponseMetrics {
   Route: string;
   /** Requests retried on another task or connection. */
   Retries: number;
-  /** Requests whose client gave up after 5 s or more without a response. */
+  /** Requests whose client left before the response began. They are not among `Responses`. */
+  Dropped?: number;
+  /** Those of them that had waited for 5 s or more, except for gRPC calls at their deadline. */
   Abandoned?: number;
   /** Responses below 500 for scripts, styles, images and the like. */
   Assets?: number;
@@ -120,6 +122,7 @@ export interface AccessLogEntry {
   Host: string;
   /** Without the query. */
   Path: string;
+  /** 499 if the client left before the response began. */
   Status: number;
   /** The `grpc-status` of a gRPC call. 1 if its client cancelled it, and 14 if its stream broke. */
   GrpcStatus?: number;

@@ -11,6 +11,7 @@ import { ERRORS, type ErrorCode } from "./registry.ts";
 const CODE = "creel-code";
 const PARAM = "creel-param-";
 const MAX_TEXT = 2_500;
+const IS_PRINTABLE = /^[ -~]*$/;
 
 /** Converts an error for gRPC. Its metadata carry the code, from which {@link fromGrpc} restores the error. */
 export function toGrpc(
@@ -21,9 +22,10 @@ export function toGrpc(
     error instanceof CreelError ? error : new CreelError("internal", { message: messageOf(error) });
   const metadata = new Metadata();
   metadata.set(CODE, code);
-  for (const [name, value] of Object.entries(params)) metadata.set(PARAM + name, value);
-  // the text is sent in a header, whose size is limited
-  const text = message.length > MAX_TEXT ? `${message.slice(0, MAX_TEXT)}...` : message;
+  for (const [name, value] of Object.entries(params))
+    if (IS_PRINTABLE.test(value)) metadata.set(PARAM + name, value);
+  // the text is sent in a header, whose size is limited; grpc-js sends no status at all if it cannot encode half a character
+  const text = (message.length > MAX_TEXT ? `${message.slice(0, MAX_TEXT)}...` : message).toWellFormed();
   return { code: grpc, details: text, message: text, metadata };
 }
 

@@ -64,6 +64,7 @@ impl Responses {
 pub struct Metrics {
     pub responses: Responses,
     retries: AtomicU64,
+    dropped: AtomicU64,
     abandoned: AtomicU64,
     assets: AtomicU64,
     waiting: AtomicU64,
@@ -74,9 +75,16 @@ pub struct Pending<'a> {
     metrics: &'a Metrics,
     arrived: Option<Instant>,
     is_upload: bool,
+    deadline: Option<Instant>,
 }
 
 impl Pending<'_> {
+    /// A client that leaves at a deadline of its own has not abandoned the request.
+    pub fn with_deadline(mut self, deadline: Option<Instant>) -> Self {
+        self.deadline = deadline;
+        self
+    }
+
     pub fn finish(mut self) {
         self.arrived = None;
     }
@@ -87,7 +95,9 @@ impl Drop for Pending<'_> {
         self.metrics
             .waiting
             .fetch_sub(u64::from(!self.is_upload), Relaxed);
-        if self.arrived.is_some_and(|arrived| arrived.elapsed() >= PATIENCE) {
+        let Some(arrived) = self.arrived else { return };
+        self.metrics.dropped.fetch_add(1, Relaxed);
+        if arrived.elapsed() >= PATIENCE && self.deadline.is_none_or(|at| Instant::now() < at) {
             self.metrics.abandoned.fetch_add(1, Relaxed);
         }
     }
@@ -101,6 +111,7 @@ impl Metrics {
             metrics: self,
             arrived: Some(arrived),
             is_upload,
+            deadline: None,
         }
     }
 
@@ -116,12 +127,14 @@ impl Metrics {
     /// A `RouteMetrics` of the REST API; none for a route that has had no request.
     pub fn report(&self, route: &str) -> Option<Value> {
         let retries = self.retries.load(Relaxed);
+        let dropped = self.dropped.load(Relaxed);
         let abandoned = self.abandoned.load(Relaxed);
         let waiting = self.waiting.load(Relaxed);
-        (!self.responses.is_empty() || retries + abandoned + waiting > 0).then(|| {
+        (!self.responses.is_empty() || retries + dropped + waiting > 0).then(|| {
             let mut report = self.responses.report();
             report["Route"] = json!(route);
             report["Retries"] = json!(retries);
+            report["Dropped"] = json!(dropped);
             report["Abandoned"] = json!(abandoned);
             report["Assets"] = json!(self.assets.load(Relaxed));
             report["Waiting"] = json!(waiting);
@@ -138,9 +151,11 @@ mod tests {
     fn request_is_abandoned_only_if_dropped_after_a_long_wait() {
         let (metrics, now) = (Metrics::default(), Instant::now());
         metrics.begin(now - PATIENCE, false).finish();
-        drop(metrics.begin(now + PATIENCE, false));
         assert_eq!(metrics.report("route"), None);
+        drop(metrics.begin(now + PATIENCE, false));
+        drop(metrics.begin(now - PATIENCE, false).with_deadline(Some(now)));
         drop(metrics.begin(now - PATIENCE, false));
+        assert_eq!(metrics.report("route").unwrap()["Dropped"], 3);
         assert_eq!(metrics.report("route").unwrap()["Abandoned"], 1);
     }
 
@@ -151,6 +166,6 @@ mod tests {
             [false, false, true].map(|is_upload| metrics.begin(Instant::now() + PATIENCE, is_upload));
         assert_eq!(metrics.report("route").unwrap()["Waiting"], 2);
         drop(pending);
-        assert_eq!(metrics.report("route"), None);
+        assert_eq!(metrics.report("route").unwrap()["Waiting"], 0);
     }
 }

@@ -2,14 +2,15 @@
 
 use crate::counters::activity::OpenRequest;
 use crate::counters::connections::Connection;
-use crate::forward::attempt::Attempt;
+use crate::forward::attempt::{Asked, Attempt, AwaitedCall};
 use crate::forward::balancer::{self, Choice, PickOptions, Shortage, no_task};
 use crate::forward::session::Session;
+use crate::lock;
 use crate::protocol::assets::is_page;
-use crate::protocol::headers;
 use crate::protocol::hints::Hints;
-use crate::protocol::outcome::Outcome;
+use crate::protocol::outcome::{self, Outcome};
 use crate::protocol::upload::{Progress, Upload};
+use crate::protocol::{deadline, headers};
 use crate::response::answers::{self, Answer, Cause};
 use crate::response::call::GrpcCall;
 use crate::response::download::{Download, ServedBy};
@@ -74,6 +75,9 @@ pub async fn forward(
     let is_fallback =
         wish.missing.is_some() || (wish.hops > 0 && request.headers().contains_key(headers::FALLBACK));
     let missing_uri = is_fallback.then(|| Box::new(request.uri().clone()));
+    let deadline = (http2 && outcome::is_grpc(request.headers()))
+        .then(|| deadline::of(request.headers(), wish.arrived))
+        .flatten();
     let mut sends = 0;
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
@@ -136,6 +140,20 @@ pub async fn forward(
         let may_retry_old = on_probation && !is_fallback && spare.is_some();
         let is_given_up = || may_retry_old && is_withdrawn(proxy, route, task);
         let sent_at = upstream.is_local().then(Instant::now);
+        if let Some(Asked(asked)) = request.extensions().get() {
+            let (task, version) = (task.clone(), target.version);
+            *lock(asked) = Some(ServedBy { task, version });
+        }
+        // A session stays with its task, so its errors say little about what others would get.
+        let is_judged = wish.is_judged() && wish.task.as_ref() != Some(task);
+        let mut awaited = (is_judged && deadline.is_some()).then(|| AwaitedCall {
+            route: chosen_in,
+            target,
+            is_trial,
+            upload: progress.as_deref(),
+            sent_at: Instant::now(),
+            deadline,
+        });
         let sent = tokio::select! {
             biased;
             sent = send(&mut sender, request) => sent,
@@ -160,14 +178,21 @@ pub async fn forward(
         let mut call = response.and_then(|it| GrpcCall::of(it, progress.as_ref()));
         let cause = response.and_then(|it| it.extensions().get::<Cause>());
         let is_by_target = substitute.is_none() && cause.is_none_or(|it| *task == it.task);
+        // A task's gRPC library may report the deadline just before the client leaves.
+        if let Some(awaited) = &mut awaited
+            && !(is_by_target && outcome.with_deadline(deadline).has_expired)
+        {
+            awaited.deadline = None;
+        }
+        drop(awaited);
         if has_reached_task {
             let counted = Attempt {
                 index,
                 took: sent_at.filter(|_| !is_fallback).map(|at| at.elapsed()),
                 is_write: !is_repeatable,
-                // A session stays with its task, so its errors say little about what others would get.
-                is_judged: wish.is_judged() && is_by_target && wish.task.as_ref() != Some(task),
+                is_judged: is_judged && is_by_target,
                 is_trial,
+                deadline,
             };
             counted.count(chosen_in, outcome, call.as_deref_mut());
         }

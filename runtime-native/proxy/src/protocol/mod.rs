@@ -2,6 +2,7 @@
 
 pub mod assets;
 pub mod caching;
+pub mod deadline;
 #[cfg(test)]
 mod fuzz;
 pub mod headers;

@@ -92,6 +92,11 @@ pub struct Progress {
 }
 
 impl Progress {
+    /// Whether the client, and not the task, is why the request has got no further.
+    pub fn is_up_to_client(&self) -> bool {
+        self.awaits_client.load(Relaxed) || self.failure.get().is_some()
+    }
+
     /// Whether the task has taken nothing since the last look, though the client has more.
     pub fn is_held_up(&self) -> bool {
         !self.has_moved.swap(false, Relaxed) && !self.awaits_client.load(Relaxed)

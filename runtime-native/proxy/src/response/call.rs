@@ -56,6 +56,7 @@ impl Drop for GrpcCall {
             status: StatusCode::OK,
             // its client has left before the end
             grpc_status: self.status.or(Some(CANCELLED)),
+            has_expired: false,
         };
         for listener in self.listeners.drain(..) {
             listener(outcome);

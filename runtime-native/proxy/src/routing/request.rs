@@ -2,6 +2,7 @@
 
 use crate::config::Https;
 use crate::counters::connections::Exchange;
+use crate::forward::attempt::Asked;
 use crate::forward::balancer::{PickOptions, no_task};
 use crate::forward::fallback;
 use crate::forward::send::{Forwarding, forward};
@@ -11,9 +12,9 @@ use crate::protocol::outcome::Outcome;
 use crate::protocol::paths::{self, Found};
 use crate::protocol::refusals::Refusal;
 use crate::protocol::upload::{RequestBody, Upload};
-use crate::protocol::{headers, urls};
+use crate::protocol::{deadline, headers, urls};
 use crate::response::answers::{self, Answer, Cause};
-use crate::routing::record::Record;
+use crate::routing::record::{Record, Unanswered};
 use crate::routing::visit::Visit;
 use crate::routing::visitor::Visitor;
 use crate::state::auth::Verdict;
@@ -160,14 +161,36 @@ async fn from_client(
     let mut visitor = canary.map(|it| Visitor::of(it, &mut head, origin.client, origin.is_secure));
     let mut for_version = None;
     let (method, uri) = (head.method.clone(), head.uri.clone());
+    let is_grpc = headers::is_grpc(&head);
+    let deadline = is_grpc.then(|| deadline::of(&head.headers, arrived)).flatten();
     let (mut answer, route, served_by) = match found {
         Err(answer) => (*answer, None, None),
         Ok(route) => {
             let rules = route.config.rules.as_deref();
             let mut ruled =
                 rules.map(|rules| (rules, Box::new(Visit::new(&head, &host, &authority, &origin))));
-            let is_upload = body.is_upload();
-            let pending = route.state.metrics.begin(arrived, is_upload);
+            // How long such a request waits says nothing about a release.
+            let is_upload = body.is_upload() || deadline.is_some();
+            let pending = route
+                .state
+                .metrics
+                .begin(arrived, is_upload)
+                .with_deadline(deadline);
+            let asked = is_grpc.then(Asked::default);
+            if let Some(asked) = &asked {
+                head.extensions.insert(asked.clone());
+            }
+            let unanswered = Unanswered {
+                proxy,
+                client: origin.client,
+                method: &method,
+                host: &host,
+                uri: &uri,
+                arrived,
+                route: Some(&route),
+                asked,
+                deadline,
+            };
             let mut answer = 'answer: {
                 if let Some(answer) = visitor
                     .as_mut()
@@ -215,6 +238,7 @@ async fn from_client(
             if let Some(visitor) = visitor {
                 visitor.finish(&host, answer.headers_mut());
             }
+            unanswered.finish();
             (answer, Some(route), served_by)
         }
     };
@@ -228,6 +252,7 @@ async fn from_client(
         cause: answer.extensions_mut().remove(),
         served_by,
         for_version,
+        deadline,
     };
     match &mut answer.body_mut().call {
         Some(call) => call.on_end(move |outcome| record.write(proxy, outcome)),

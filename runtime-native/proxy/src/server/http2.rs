@@ -32,6 +32,9 @@ const MAX_STREAMS: u32 = 128;
 const MAX_PEER_STREAMS: u32 = 20_000;
 /// More than a request may have, so that its client can be told why it is refused. Beyond this, h2 answers with a bare status.
 const MAX_READ_HEADER_BYTES: u32 = 4 * MAX_HEADER_BYTES as u32;
+/// The memory for the bookkeeping of a client's small frames that wait for a busy task. Beyond it h2 closes the connection. It covers
+/// a stream's whole window of empty gRPC messages, so that flow control stops a client first.
+const SMALL_FRAME_BUDGET: usize = 16 << 20;
 /// An upload that is not read to its end gets a reset. If that comes with the answer, curl 7 reports an error and shows no answer.
 const BEFORE_RESET: Duration = Duration::from_secs(1);
 
@@ -42,7 +45,11 @@ where
     let is_peer = connection.role == Role::Peers;
     let max_streams = if is_peer { MAX_PEER_STREAMS } else { MAX_STREAMS };
     let (stream, flush) = batched(stream);
-    let handshake = h2::server::Builder::new()
+    let mut builder = h2::server::Builder::new();
+    if !is_peer {
+        builder.data_frame_budget(SMALL_FRAME_BUDGET);
+    }
+    let handshake = builder
         .max_header_list_size(MAX_READ_HEADER_BYTES)
         .max_send_buffer_size(MAX_BUFFER_BYTES)
         .initial_window_size(STREAM_WINDOW)
