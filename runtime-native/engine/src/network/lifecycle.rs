@@ -164,6 +164,19 @@ impl Networks {
         Ok(())
     }
 
+    /// Removes the devices of networks whose creation an earlier engine did not finish. Nobody else knows them.
+    pub(super) async fn remove_unrecorded(&self) -> Result<()> {
+        let host = self.host.clone();
+        let known: Vec<_> = self.all().iter().map(|entry| entry.record.id.clone()).collect();
+        blocking(move || {
+            for id in host.networks().iter().filter(|id| !known.contains(id)) {
+                host.remove_network(id).or_warn("remove an unfinished network");
+            }
+            Ok(())
+        })
+        .await
+    }
+
     /// Saves a new or changed network.
     fn insert(&self, entry: Arc<Entry>) -> Result<()> {
         store::save(&self.dir, &entry.record)?;

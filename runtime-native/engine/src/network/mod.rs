@@ -171,6 +171,7 @@ impl Networks {
             known: RwLock::new(known),
             changing: tokio::sync::Mutex::new(()),
         };
+        networks.remove_unrecorded().await?;
         networks.move_own_bridges().await?;
         for entry in networks.all() {
             if let Err(error) = networks.ensure_on_host(&entry).await {

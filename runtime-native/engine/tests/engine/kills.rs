@@ -321,3 +321,28 @@ async fn a_root_file_system_lost_in_a_power_cut_is_created_again() {
     engine.settled().await;
     assert_eq!(engine.leftovers(), Vec::<String>::new());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overlay_whose_creation_was_not_recorded_is_removed() {
+    let mut engine = TestEngine::start().await;
+    for (id, vni) in [("recorded", 4097), ("unfinished", 4098)] {
+        let overlay = proto::Network {
+            id: id.into(),
+            name: id.into(),
+            driver: "overlay".into(),
+            subnet: format!("10.{}.0.0/24", vni % 200),
+            vni,
+            ..Default::default()
+        };
+        engine.networks().create(overlay).await.unwrap();
+    }
+    let is_mounted = |engine: &TestEngine, id: &str| {
+        let mounts = std::fs::read_to_string(format!("/proc/{}/mountinfo", engine.keeper_pid()));
+        mounts.unwrap().contains(&format!("/{id} "))
+    };
+    engine.kill();
+    std::fs::remove_file(engine.dir.path().join("data/networks/unfinished.json")).unwrap();
+    assert!(is_mounted(&engine, "unfinished"));
+    engine.spawn().await;
+    assert!(is_mounted(&engine, "recorded") && !is_mounted(&engine, "unfinished"));
+}
