@@ -6,6 +6,7 @@ export {
   type Rejection,
 } from "./explanation.ts";
 export { fitsSpec } from "./filters.ts";
+export { gapsOf } from "./held-room.ts";
 export { planMoves, planSpreading } from "./moves.ts";
 export { FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "./node-info.ts";
 export { explainTask, hasDataElsewhere, sortByPlacement, suitsData, whyNotOn } from "./placement.ts";

@@ -130,7 +130,8 @@ export class NodeInfo {
     return assigned;
   }
 
-  private take({ amounts, hostPorts }: Reservation, generic: GenericResource[], sign: 1 | -1) {
+  /** Takes ports and resources, or frees them with `sign` -1. */
+  take({ amounts, hostPorts }: Reservation, generic: GenericResource[], sign: 1 | -1): void {
     for (const { resource, count } of amounts) {
       this.taken ??= new Map();
       add(this.taken, resource, sign * count);

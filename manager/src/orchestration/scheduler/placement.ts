@@ -52,7 +52,9 @@ export function explainTask(
   if (!record) return explain(requirements, infos, now);
   const located = { ...requirements, data: new VolumePlacement(view).nodesFor(record) };
   const replacements = new Replacements(view, usage, [record], undefined);
-  return replacements.inPlaceOf(record, awaited, located, (needs) => explain(needs, infos, now));
+  return usage.holds.inOwnRoom(task.id, located, () =>
+    replacements.inPlaceOf(record, awaited, located, (needs) => explain(needs, infos, now)),
+  );
 }
 
 /** Why none of these nodes could run another task like this one; undefined if one of them could. */

@@ -5,6 +5,7 @@ import {
   isWanted,
   occupiesNode,
   type StoreView,
+  slotOf,
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import type { Wishes } from "./affinity.ts";
@@ -102,7 +103,6 @@ function supersededTasks(view: StoreView, serviceId: string): TaskRecord[] {
   if (!service || !isUpdating(service)) return [];
   const placed = placedTasks(view, serviceId);
   const isCurrent = ({ specVersion }: TaskRecord): boolean => specVersion === service.specVersion;
-  const slotOf = ({ slot, nodeId }: TaskRecord): number | string => slot || nodeId;
   const filled = new Set(placed.filter(isCurrent).map(slotOf));
   return placed.filter((task) => !isCurrent(task) && filled.has(slotOf(task)));
 }

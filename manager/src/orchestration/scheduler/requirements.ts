@@ -107,6 +107,11 @@ export function reservationOf(group: TaskTemplate): Reservation {
   });
 }
 
+export function reservesAnything(group: TaskTemplate): boolean {
+  const { amounts, devices, hostPorts } = reservationOf(group);
+  return amounts.length + devices.length + hostPorts.length > 0;
+}
+
 function amountsOf({ reservations }: TaskSpec): ResourceAmount[] {
   if (!reservations) return [];
   return [

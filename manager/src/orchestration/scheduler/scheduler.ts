@@ -54,12 +54,16 @@ export function scheduler(
   /** When tasks that wait for the rest of their stack are due. */
   let deferredUntil = Number.POSITIVE_INFINITY;
   return (view, changed, { now }) => {
-    for (const cache of [usage, pending]) {
-      if (changed.full || changed.from !== index) cache.rebuild(view);
-      else cache.sync(changed);
+    let hasLeftRoom = false;
+    if (changed.full || changed.from !== index) {
+      usage.rebuild(view);
+      pending.rebuild(view);
+    } else {
+      hasLeftRoom = usage.sync(view, changed);
+      pending.sync(changed);
     }
     index = view.index;
-    if (mayFreeResources(changed) || deferredUntil <= now) {
+    if (hasLeftRoom || mayFreeResources(changed) || deferredUntil <= now) {
       pending.retry();
       deferredUntil = Number.POSITIVE_INFINITY;
     }
@@ -168,7 +172,10 @@ function assign(round: RoundContext, group: TaskGroup, tasks: PendingTasks, limi
     const source = restartedTask(round, task);
     if (source && occupiesNode(source) && isReady(view.node(source.nodeId)))
       return "waiting for the previous task to stop";
-    if (needs !== requirements) return bestNodePlacer(round, needs)(task);
+    if (needs !== requirements || usage.holds.has(task.id)) {
+      placeAlike = undefined;
+      return bestNodePlacer(round, needs)(task);
+    }
     placeAlike ??= bestNodePlacer(round, requirements);
     return placeAlike(task);
   });
@@ -184,13 +191,16 @@ function assignAsReplacements(
 ): AssignmentBatch {
   const pending = tasks.values().take(limit).toArray();
   const replacements = new Replacements(view, usage, pending, affinities.of(requirements.serviceId));
-  const batch = assignEach(tasks, limit, (task) => {
+  const replace: Placer = (task) => {
     if (!replacements.affects(requirements)) return place(task, requirements);
     const awaited = awaitedTasks(view, task);
     const result = replacements.inPlaceOf(task, awaited, requirements, (needs) => place(task, needs));
     if (typeof result !== "string") replacements.add(task, result.nodeId);
     return result;
-  });
+  };
+  const batch = assignEach(tasks, limit, (task) =>
+    usage.holds.inOwnRoom(task.id, requirements, () => replace(task)),
+  );
   replacements.restore();
   return batch;
 }
@@ -212,7 +222,9 @@ function assignToContainer(
   const { usage, now } = round;
   const nodeId = restartedTask(round, task)?.nodeId ?? preferredNode(round, task);
   if (!nodeId || usage.node(nodeId)?.failurePenalty(requirements, now)) return [];
-  const result = assignToPresetNode(usage, requirements, { id: task.id, nodeId });
+  const result = usage.holds.inOwnRoom(task.id, requirements, () =>
+    assignToPresetNode(usage, requirements, { id: task.id, nodeId }),
+  );
   return typeof result === "string" ? [] : [result];
 }
 

@@ -9,6 +9,8 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../state/store/mod.ts";
+import type { HeldRoom } from "./held-room.ts";
+import { Holds } from "./holds.ts";
 import { NodeInfo } from "./node-info.ts";
 import { Pool, poolKey } from "./pool.ts";
 import type { Requirements } from "./requirements.ts";
@@ -24,6 +26,7 @@ interface PendingReservation {
 
 /** The resources in use on all nodes, updated with each change of the store. */
 export class Usage {
+  readonly holds: Holds = new Holds(this);
   private infos = new Map<string, NodeInfo>();
   private readonly nodesByService = new Map<string, Set<NodeInfo>>();
   /** Reservations that the store does not contain yet, by task id. */
@@ -32,8 +35,11 @@ export class Usage {
   /** Changed nodes in order; each pool stores up to which position it is updated. */
   private changedNodes: NodeInfo[] = [];
 
-  /** Applies the changes since the last call. Reservations are dropped unless the changes contain them. */
-  sync(changed: ChangeSet): void {
+  /**
+   * Applies the changes since the last call. Reservations are dropped unless the changes contain them. Returns whether a slot has
+   * given up room that it held.
+   */
+  sync(view: StoreView, changed: ChangeSet): boolean {
     const changedTasks: Change<TaskRecord>[] = [];
     for (const [id, change] of changed.tasks) {
       if (affectsUsage(change) && !this.isApplied(id, change)) changedTasks.push(change);
@@ -46,6 +52,7 @@ export class Usage {
     for (const [id, { after }] of changed.nodes) this.putNode(id, after);
     for (const { after } of changedTasks) if (after) this.count(after, 1);
     for (const [id, { after }] of changed.services) if (!after) this.nodesByService.delete(id);
+    return this.holds.sync(view, changed);
   }
 
   rebuild(view: StoreView): void {
@@ -55,6 +62,7 @@ export class Usage {
     this.nodesByService.clear();
     this.infos = new Map(view.nodes().map((node) => [node.id, new NodeInfo(node)]));
     for (const task of view.records()) this.count(task, 1);
+    this.holds.rebuild(view);
   }
 
   node(id: string): NodeInfo | undefined {
@@ -92,6 +100,16 @@ export class Usage {
     this.pending.set(taskId, { info, requirements, assigned });
     this.update(info, requirements.serviceId);
     return { taskId, nodeId: info.node.id, err: "", genericResources: assigned };
+  }
+
+  /** The node on which the task has a reservation that the store does not contain yet. */
+  reservedNode(taskId: string): NodeInfo | undefined {
+    return this.pending.get(taskId)?.info;
+  }
+
+  /** Takes the room that a slot holds, or frees it with `sign` -1. */
+  take(room: HeldRoom, sign: 1 | -1): void {
+    this.infos.get(room.last.nodeId)?.take(room, room.generic, sign);
   }
 
   /** Releases the reservation of a task. */

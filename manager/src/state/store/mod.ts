@@ -63,6 +63,7 @@ export {
   isLive,
   isWanted,
   occupiesNode,
+  slotOf,
   writesData,
 } from "./task-state.ts";
 export { perView, type StoreView } from "./view.ts";

@@ -10,6 +10,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
+import { gapsOf } from "../../scheduler/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import { lastRuns } from "../identity/containers.ts";
@@ -51,6 +52,8 @@ function beyondHistory(view: StoreView, service: Service): string[] {
   const limit = Math.max(view.cluster().spec?.taskHistoryLimit ?? DEFAULT_HISTORY, historyNeeded(service));
   const keepsContainers = identityOf(view, service).container.isKept;
   const lastWorking = isUpdating(service) ? lastWorkingTask(view, service) : undefined;
+  // a slot holds its room by its last task
+  const holding = new Set(limit === 0 ? gapsOf(view, service).map(({ last }) => last) : []);
   const ids: string[] = [];
   for (const slot of slotsOf(view, service).values()) {
     if (slot.length <= limit) continue;
@@ -62,7 +65,7 @@ function beyondHistory(view: StoreView, service: Service): string[] {
       lastWorking,
     ];
     for (const task of finished.slice(0, Math.max(0, finished.length - limit)))
-      if (!needed.includes(task)) ids.push(task.id);
+      if (!needed.includes(task) && !holding.has(task)) ids.push(task.id);
   }
   return ids;
 }
