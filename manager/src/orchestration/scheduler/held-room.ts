@@ -43,12 +43,12 @@ export function gapsOf(view: StoreView, service: Service): Gap[] {
   const tasks = view.recordsOfService(service.id);
   const hasEnded = (task: TaskRecord): boolean => isFinished(task) && reservesAnything(task.group);
   if (service.stopped || !tasks.some(hasEnded)) return [];
-  const ended = new Set(tasks.filter(hasEnded).map(slotOf));
+  const ended = new Set(tasks.filter(hasEnded).map((task) => slotOf(service, task)));
   // a canary's tasks and the old ones do not replace each other
   const canary = hasTwoVersions(view, service) ? service.specVersion : undefined;
   const slots = Map.groupBy(
-    tasks.filter((task) => ended.has(slotOf(task))),
-    (task) => (task.specVersion === canary ? `canary ${slotOf(task)}` : slotOf(task)),
+    tasks.filter((task) => ended.has(slotOf(service, task))),
+    (task) => (task.specVersion === canary ? `canary ${slotOf(service, task)}` : slotOf(service, task)),
   );
   return [...slots.values()].flatMap((slot): Gap | [] => {
     const placed = slot.filter(({ state }) => state >= TaskState.TASK_STATE_ASSIGNED);

@@ -11,7 +11,7 @@ import {
 import { Affinities } from "./affinity.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { Ranking } from "./ranking.ts";
-import { requirementsOf } from "./requirements.ts";
+import { hasSize, requirementsOf } from "./requirements.ts";
 import { Usage } from "./usage.ts";
 
 /** Limit of tasks examined; a further rebalance continues from there. */
@@ -45,11 +45,7 @@ function plan(view: StoreView, goals: Goal[], max: number, now: Millis, only?: S
     attempts++;
     const requirements = requirementsOf(view, task.group);
     usage.count(task, -1);
-    const to = goal(
-      new Ranking(usage, requirements, now, affinities.of(task.serviceId)),
-      from,
-      task.serviceId,
-    );
+    const to = goal(new Ranking(usage, requirements, now, affinities.of(task.serviceId)), from, task);
     if (to) {
       usage.reserve(to, requirements, task.id);
       moves.set(task.id, { taskId: task.id, fromNodeId: from.node.id, toNodeId: to.node.id });
@@ -87,14 +83,15 @@ function isMovable(view: StoreView, task: TaskRecord): boolean {
 }
 
 /** Finds a better node for a task that has been taken off `from`. */
-type Goal = (ranking: Ranking, from: NodeInfo, serviceId: string) => NodeInfo | undefined;
+type Goal = (ranking: Ranking, from: NodeInfo, task: TaskRecord) => NodeInfo | undefined;
 
 const spreadsBetter: Goal = (ranking, from) => ranking.betterThan(from);
 
-/** The service stays as well placed, also over nodes, and the node has fewer tasks. */
-const isEmptier: Goal = (ranking, from, serviceId) => {
+/** The service stays as well placed, also over nodes, and the node has a smaller reserved share or, for a task without a size, fewer tasks. */
+const isEmptier: Goal = (ranking, from, { serviceId, spec }) => {
   const [to] = ranking.best();
   if (!to || ranking.compare(to, from) > 0 || to.tasksOf(serviceId) > from.tasksOf(serviceId))
     return undefined;
-  return to.tasks < from.tasks && ranking.missesOfOthers(to) <= ranking.missesOfOthers(from) ? to : undefined;
+  const isLessBusy = hasSize(spec) ? to.load(true) < from.load(true) : to.tasks < from.tasks;
+  return isLessBusy && ranking.missesOfOthers(to) <= ranking.missesOfOthers(from) ? to : undefined;
 };

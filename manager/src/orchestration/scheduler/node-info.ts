@@ -14,6 +14,11 @@ import { type Requirements, type Reservation, type ResourceAmount, reservationOf
 export const FAILURE_LIMIT = 5;
 export const FAILURE_WINDOW = 5 * 60_000;
 const NO_RESOURCES: GenericResource[] = Object.freeze([]) as unknown as GenericResource[];
+const WHOLE_SHARE = 10_000;
+const LOAD_RANGE = 2 ** 18;
+
+/** A task, or the requirements of one. */
+export type ServiceTask = Pick<Requirements, "serviceId" | "spec">;
 
 /** The resources in use on one node. */
 export class NodeInfo {
@@ -22,6 +27,9 @@ export class NodeInfo {
   removed = false;
   /** Number of wanted tasks. */
   tasks = 0;
+  /** What the wanted tasks reserve. */
+  private wantedCpu = 0;
+  private wantedMemory = 0;
   private readonly perService = new Map<string, number>();
   /** Created on demand, as most nodes have none of these. */
   private taken: Map<string, number> | undefined;
@@ -40,7 +48,7 @@ export class NodeInfo {
     if (hasFailed(task)) this.countFailure(task, sign);
     if (!occupiesNode(task)) return;
     this.hold(task, sign);
-    if (isWanted(task)) this.countWanted(task.serviceId, sign);
+    if (isWanted(task)) this.countWanted(task, sign);
   }
 
   /** Takes the task's ports and resources, or frees them with `sign` -1. */
@@ -52,18 +60,33 @@ export class NodeInfo {
   reserve(requirements: Requirements): GenericResource[] {
     const assigned = this.pick(requirements);
     this.take(requirements, assigned, 1);
-    this.countWanted(requirements.serviceId, 1);
+    this.countWanted(requirements, 1);
     return assigned;
   }
 
   release(requirements: Requirements, assigned: GenericResource[]): void {
     this.take(requirements, assigned, -1);
-    this.countWanted(requirements.serviceId, -1);
+    this.countWanted(requirements, -1);
   }
 
-  countWanted(serviceId: string, change: number): void {
-    this.tasks += change;
-    add(this.perService, serviceId, change);
+  countWanted({ serviceId, spec: { reservations } }: ServiceTask, sign: 1 | -1): void {
+    this.tasks += sign;
+    add(this.perService, serviceId, sign);
+    if (!reservations) return;
+    this.wantedCpu += sign * reservations.nanoCpus;
+    this.wantedMemory += sign * reservations.memoryBytes;
+  }
+
+  /**
+   * How busy the node is; lower is better. A task with a size goes by the reserved share, and then by the number of tasks. Others go
+   * by the number first: they do not add to the share, so they would all go to one node.
+   */
+  load(hasSize: boolean): number {
+    const { nanoCpus = 0, memoryBytes = 0 } = this.node.description?.resources ?? {};
+    const reserved = Math.max(this.wantedCpu / (nanoCpus || 1), this.wantedMemory / (memoryBytes || 1));
+    // whole numbers, so that sums do not depend on their order
+    const share = Math.min(Math.round(reserved * WHOLE_SHARE), LOAD_RANGE - 1);
+    return hasSize ? share * LOAD_RANGE + this.tasks : this.tasks * LOAD_RANGE + share;
   }
 
   tasksOf(serviceId: string): number {
@@ -110,7 +133,7 @@ export class NodeInfo {
   }
 
   /** The weight of the recent failures of this version here if it reaches the limit, otherwise 0. */
-  failurePenalty({ serviceId, spec }: Pick<Requirements, "serviceId" | "spec">, now: Millis): number {
+  failurePenalty({ serviceId, spec }: ServiceTask, now: Millis): number {
     let recent = 0;
     for (const failure of this.failures?.get(serviceId)?.values() ?? [])
       if (failure.at > now - FAILURE_WINDOW && isSameContainer(failure.spec, spec)) recent += failure.weight;

@@ -27,12 +27,10 @@ export class Pending {
     for (const group of this.groups.keys()) if (which(group)) this.due.add(group);
   }
 
-  /** Removes and returns the groups to schedule; the group with the oldest task comes first, and late ones last. */
-  *take(isLate: (group: TaskGroup) => boolean): Generator<[TaskGroup, PendingTasks]> {
-    const age = (group: TaskGroup) => oldest(this.groups.get(group)!).createdAt;
-    for (const group of [...this.due].sort(
-      (a, b) => Number(isLate(a)) - Number(isLate(b)) || age(a) - age(b),
-    )) {
+  /** Removes and returns the groups to schedule, in the order of their oldest tasks by `compare`, and then by age. */
+  *take(compare: (a: TaskRecord, b: TaskRecord) => number): Generator<[TaskGroup, PendingTasks]> {
+    const firsts = [...this.due].map((group) => oldest(this.groups.get(group)!));
+    for (const { group } of firsts.sort((a, b) => compare(a, b) || a.createdAt - b.createdAt)) {
       this.due.delete(group);
       yield [group, this.groups.get(group)!];
     }

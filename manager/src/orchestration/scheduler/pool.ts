@@ -3,7 +3,7 @@ import { labelOf } from "./constraints.ts";
 import { filters } from "./filters.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { platformsOf } from "./platform.ts";
-import type { Requirements } from "./requirements.ts";
+import { hasSize, type Requirements } from "./requirements.ts";
 
 const stableFilters = filters.filter((f) => f.stable);
 
@@ -12,71 +12,60 @@ export interface Candidate {
   readonly info: NodeInfo;
   node: Node;
   leaf: Leaf;
-  tasks: number;
+  load: number;
 }
 
 /** Limit on spread preferences, each of which adds a tree level and a level of recursion. Further ones are ignored. */
 const MAX_SPREAD = 256;
 
-/** Nodes with the same values of all spread labels, grouped into levels by their number of tasks. */
+/** Nodes with the same values of all spread labels. */
 export class Leaf {
   readonly parent: Fork | undefined;
   nodes = 0;
-  tasks = 0;
-  /** Candidates by their number of tasks, each level sorted by node id; levels may be missing or empty. */
-  readonly levels: Candidate[][] = [];
-  private lowest = 0;
+  load = 0;
+  /** The busiest first, and then by node id. */
+  readonly candidates: Candidate[] = [];
 
   constructor(parent: Fork | undefined) {
     this.parent = parent;
   }
 
-  /** The lowest level that has nodes. */
-  lowestLevel(): number {
-    while (this.lowest < this.levels.length && !this.levels[this.lowest]?.length) this.lowest++;
-    return this.lowest;
-  }
-
   add(candidate: Candidate): void {
-    candidate.tasks = candidate.info.tasks;
-    const level = this.levels[candidate.tasks] ?? [];
-    this.levels[candidate.tasks] = level;
-    level.splice(positionIn(level, candidate), 0, candidate);
-    this.lowest = Math.min(this.lowest, candidate.tasks);
-    this.addToTotals(1, candidate.tasks);
+    this.candidates.splice(this.positionOf(candidate), 0, candidate);
+    this.addToTotals(1, candidate.load);
   }
 
   remove(candidate: Candidate): void {
-    const level = this.levels[candidate.tasks]!;
-    level.splice(level.indexOf(candidate, positionIn(level, candidate)), 1);
-    this.addToTotals(-1, -candidate.tasks);
+    this.candidates.splice(this.candidates.indexOf(candidate, this.positionOf(candidate)), 1);
+    this.addToTotals(-1, -candidate.load);
   }
 
-  private addToTotals(nodes: number, tasks: number) {
+  /** The number of candidates that come before this one. */
+  private positionOf({ node, load }: Candidate): number {
+    let low = 0;
+    let high = this.candidates.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const other = this.candidates[middle]!;
+      if (other.load > load || (other.load === load && other.node.id < node.id)) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  private addToTotals(nodes: number, load: number) {
     for (let branch: Branch | undefined = this; branch; branch = branch.parent) {
       branch.nodes += nodes;
-      branch.tasks += tasks;
+      branch.load += load;
     }
   }
-}
-
-/** The number of the level's nodes with a smaller id. */
-function positionIn(level: Candidate[], { node }: Candidate): number {
-  let low = 0;
-  let high = level.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (level[middle]!.node.id < node.id) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 /** Branches by the value of one spread label. */
 export class Fork {
   readonly parent: Fork | undefined;
   nodes = 0;
-  tasks = 0;
+  load = 0;
   readonly branches = new Map<string, Branch>();
 
   constructor(parent: Fork | undefined) {
@@ -94,11 +83,13 @@ export class Pool {
   readonly root: Branch;
   private readonly requirements: Requirements;
   private readonly spread: string[];
+  private readonly hasSize: boolean;
   private readonly candidates = new Map<NodeInfo, Candidate>();
 
   constructor(requirements: Requirements, infos: Iterable<NodeInfo>) {
     this.requirements = requirements;
     this.spread = requirements.spec.placement?.spread.slice(0, MAX_SPREAD) ?? [];
+    this.hasSize = hasSize(requirements.spec);
     this.root = this.spread.length > 0 ? new Fork(undefined) : new Leaf(undefined);
     for (const info of infos) this.update(info);
   }
@@ -111,12 +102,18 @@ export class Pool {
     return this.candidates.get(info);
   }
 
+  loadOf(info: NodeInfo): number {
+    return info.load(this.hasSize);
+  }
+
   /** Updates the node after a change. */
   update(info: NodeInfo): void {
     const candidate = this.candidates.get(info);
+    const load = this.loadOf(info);
     if (candidate && candidate.node === info.node && !info.removed) {
-      if (candidate.tasks === info.tasks) return;
+      if (candidate.load === load) return;
       candidate.leaf.remove(candidate);
+      candidate.load = load;
       candidate.leaf.add(candidate);
       return;
     }
@@ -126,7 +123,7 @@ export class Pool {
     }
     if (info.removed || !stableFilters.every((f) => f.passes(this.requirements, info))) return;
     const leaf = this.leafFor(info.node);
-    const added = { info, node: info.node, leaf, tasks: 0 };
+    const added = { info, node: info.node, leaf, load };
     leaf.add(added);
     this.candidates.set(info, added);
   }
@@ -150,5 +147,5 @@ export class Pool {
 export function poolKey({ spec, plugins, encrypted, ipv6 }: Requirements): string {
   const { constraints = [], spread = [] } = spec.placement ?? {};
   const platforms = platformsOf(spec);
-  return JSON.stringify([constraints, platforms, spread, plugins, encrypted, ipv6]);
+  return JSON.stringify([constraints, platforms, spread, plugins, encrypted, ipv6, hasSize(spec)]);
 }

@@ -4,10 +4,11 @@
 // 2. its affinities,
 // 3. the fewest of its tasks on a node.
 //
-// A new task also avoids nodes on which the service fails repeatedly. Ties go by other services' affinities, the fewest tasks, and then
-// label value and node id, never by the order of a cache: a plan, which starts without caches, has to select the same nodes.
+// A new task also avoids nodes on which the service fails repeatedly. Ties go by other services' affinities, the node's load (its
+// reserved share and number of tasks), and then label value and node id, never by the order of a cache: a plan, which starts without
+// caches, has to select the same nodes.
 
-import type { Millis } from "@creel/shared";
+import { compareIds, type Millis } from "@creel/shared";
 import { Heap } from "@creel/shared/heap";
 import type { TaskRecord } from "../../state/store/mod.ts";
 import { isMet, type Wish, type Wishes } from "./affinity.ts";
@@ -19,6 +20,7 @@ import type { Usage } from "./usage.ts";
 
 const usageFilters = filters.filter((f) => !f.stable);
 const MAX_TASKS = 2 ** 20;
+const MAX_LOAD = 2 ** 40;
 const MAX_MISSES = 2 ** 10;
 const MAX_FAILURES = 1000;
 
@@ -90,6 +92,17 @@ export class Ranking {
       : this.#nodeScore(a) - this.#nodeScore(b);
   }
 
+  /** Sorts suitable nodes from the best for one more task to the worst. */
+  sortNodes(infos: NodeInfo[]): NodeInfo[] {
+    return infos.toSorted(
+      (a, b) =>
+        this.#failuresOn(a) - this.#failuresOn(b) ||
+        this.compare(a, b) ||
+        this.#pool.loadOf(a) - this.#pool.loadOf(b) ||
+        compareIds(b.node.id, a.node.id),
+    );
+  }
+
   /** How many affinities of other services the node misses. */
   missesOfOthers(info: NodeInfo): number {
     return misses(this.#wishes?.ofOthers, info);
@@ -149,7 +162,7 @@ export class Ranking {
       if (a.fails !== b.fails) return b.fails;
       const order =
         this.#branchScore(a.branch, a.tasks) - this.#branchScore(b.branch, b.tasks) ||
-        a.branch.tasks * b.branch.nodes - b.branch.tasks * a.branch.nodes;
+        a.branch.load / a.branch.nodes - b.branch.load / b.branch.nodes;
       return order === 0 ? a.label < b.label : order < 0;
     });
     for (let choice = choices.first(); choice; choice = choices.first()) {
@@ -169,16 +182,16 @@ export class Ranking {
     const fits = (info: NodeInfo): boolean => usageFilters.every((f) => f.passes(this.#requirements, info));
     const used = new Set(this.#shares.get(leaf)?.infos);
     // with affinities, an empty node is not always the best
-    if (this.#wishes) for (const { info } of leaf.levels.flat()) used.add(info);
-    for (let level = leaf.lowestLevel(); level < leaf.levels.length; level++) {
-      const candidates = leaf.levels[level] ?? [];
-      // Using a node moves it one level up. Counting down, only nodes that were examined already change their positions.
-      for (let position = candidates.length - 1; position >= 0; position--) {
-        const { info } = candidates[position]!;
-        if (used.has(info) || !fits(info)) continue;
-        used.add(info);
-        yield info;
+    if (this.#wishes) for (const { info } of leaf.candidates) used.add(info);
+    for (let position = leaf.candidates.length - 1; position >= 0; ) {
+      const { info } = leaf.candidates[position]!;
+      if (used.has(info) || !fits(info)) {
+        position--;
+        continue;
       }
+      used.add(info);
+      // Using a node moves it towards the front, and the next one into its position.
+      yield info;
     }
     const nodes = new Heap(
       [...used].map((info) => ({ info, key: this.#sortKey(info) })),
@@ -198,12 +211,12 @@ export class Ranking {
     }
   }
 
-  /** Combines a node's failures with its score; and other services' affinities with all its tasks. */
+  /** Combines a node's failures with its score; and other services' affinities with its load. */
   #sortKey(info: NodeInfo): [number, number] {
     const failures = Math.min(this.#failuresOn(info), MAX_FAILURES);
     return [
       failures * MAX_MISSES * MAX_TASKS + this.#nodeScore(info),
-      this.missesOfOthers(info) * MAX_TASKS + clamp(info.tasks, MAX_TASKS),
+      clamp(this.missesOfOthers(info), MAX_MISSES) * MAX_LOAD + this.#pool.loadOf(info),
     ];
   }
 

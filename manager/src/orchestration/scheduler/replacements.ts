@@ -9,7 +9,6 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import type { Wishes } from "./affinity.ts";
-import type { NodeInfo } from "./node-info.ts";
 import type { Requirements } from "./requirements.ts";
 import type { Usage } from "./usage.ts";
 
@@ -22,7 +21,7 @@ export type AwaitedTasks = (view: StoreView, task: TaskRecord) => TaskRecord[];
  */
 export class Replacements {
   readonly #usage: Usage;
-  readonly #excluded: [NodeInfo, serviceId: string, count: number][] = [];
+  readonly #excluded: TaskRecord[] = [];
   /** The slots of the service's tasks on each node, including those that leave. Empty if nothing is replaced. */
   readonly #slots = new Map<string, Set<number>>();
 
@@ -33,7 +32,7 @@ export class Replacements {
     for (const id of new Set(
       [...(wishes?.own ?? []), ...(wishes?.ofOthers ?? [])].map((each) => each.serviceId),
     ))
-      this.#exclude(id, supersededTasks(view, id));
+      this.#exclude(supersededTasks(view, id));
     const slots = new Set(
       pending.flatMap(({ slot, madeBy }) => (madeBy?.kind === CauseKind.CAUSE_MODE ? [] : slot)),
     );
@@ -45,10 +44,7 @@ export class Replacements {
     const isOtherVersion = hasTwoVersions(view, service)
       ? (task: TaskRecord) => isOutdated(task) !== pending.some(isOutdated)
       : isOutdated;
-    this.#exclude(
-      service.id,
-      placed.filter((task) => slots.has(task.slot) || isOtherVersion(task)),
-    );
+    this.#exclude(placed.filter((task) => slots.has(task.slot) || isOtherVersion(task)));
     for (const { nodeId, slot } of placed) this.#slots.getOrInsertComputed(nodeId, () => new Set()).add(slot);
   }
 
@@ -80,15 +76,13 @@ export class Replacements {
   }
 
   restore(): void {
-    for (const [info, serviceId, count] of this.#excluded) this.#usage.countWanted(info, serviceId, count);
+    for (const task of this.#excluded) this.#usage.countWanted(task, 1);
   }
 
-  #exclude(serviceId: string, tasks: TaskRecord[]): void {
-    for (const [nodeId, { length }] of Map.groupBy(tasks, (task) => task.nodeId)) {
-      const info = this.#usage.node(nodeId);
-      if (!info) continue;
-      this.#usage.countWanted(info, serviceId, -length);
-      this.#excluded.push([info, serviceId, length]);
+  #exclude(tasks: TaskRecord[]): void {
+    for (const task of tasks) {
+      this.#usage.countWanted(task, -1);
+      this.#excluded.push(task);
     }
   }
 }
@@ -103,6 +97,6 @@ function supersededTasks(view: StoreView, serviceId: string): TaskRecord[] {
   if (!service || !isUpdating(service)) return [];
   const placed = placedTasks(view, serviceId);
   const isCurrent = ({ specVersion }: TaskRecord): boolean => specVersion === service.specVersion;
-  const filled = new Set(placed.filter(isCurrent).map(slotOf));
-  return placed.filter((task) => !isCurrent(task) && filled.has(slotOf(task)));
+  const filled = new Set(placed.filter(isCurrent).map((task) => slotOf(service, task)));
+  return placed.filter((task) => !isCurrent(task) && filled.has(slotOf(service, task)));
 }

@@ -112,6 +112,11 @@ export function reservesAnything(group: TaskTemplate): boolean {
   return amounts.length + devices.length + hostPorts.length > 0;
 }
 
+/** Whether the task reserves CPU or memory. */
+export function hasSize({ reservations }: TaskSpec): boolean {
+  return reservations !== undefined && reservations.nanoCpus + reservations.memoryBytes > 0;
+}
+
 function amountsOf({ reservations }: TaskSpec): ResourceAmount[] {
   if (!reservations) return [];
   return [

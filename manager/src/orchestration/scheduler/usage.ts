@@ -121,9 +121,12 @@ export class Usage {
     this.update(reservation.info, reservation.requirements.serviceId);
   }
 
-  countWanted(info: NodeInfo, serviceId: string, change: number): void {
-    info.countWanted(serviceId, change);
-    this.update(info, serviceId);
+  /** Counts the task for the ranking, or not with `sign` -1. Its resources stay taken. */
+  countWanted(task: TaskRecord, sign: 1 | -1): void {
+    const info = this.infos.get(task.nodeId);
+    if (!info) return;
+    info.countWanted(task, sign);
+    this.update(info, task.serviceId);
   }
 
   /** Whether the store now contains the reserved assignment, so that the task is already counted. */

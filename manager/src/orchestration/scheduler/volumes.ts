@@ -59,11 +59,13 @@ export class VolumePlacement {
   }
 
   /** The nodes that have the task's data, or should get its new volumes; undefined if any node will do. */
-  nodesFor(task: TaskRecord): DataNodes | undefined {
-    const service = this.#view.service(task.serviceId);
+  nodesFor(
+    task: TaskRecord,
+    service: Service | undefined = this.#view.service(task.serviceId),
+  ): DataNodes | undefined {
     const isNew = dataVolumes(this.#view, task).some((name) => this.#copiesOf(name).length === 0);
     const ofVolumes = commonNodes([
-      this.#nodesOfVolumes(task),
+      service && this.#nodesOfVolumes(task, service),
       isNew && task.nodeId === "" ? nodeOfAnonymousVolumes(this.#view, task) : undefined,
     ]);
     return service ? this.#paths.nodesFor(service, task, ofVolumes) : ofVolumes;
@@ -79,12 +81,11 @@ export class VolumePlacement {
     );
   }
 
-  #nodesOfVolumes(task: TaskRecord): DataNodes | undefined {
-    const service = this.#view.service(task.serviceId);
+  #nodesOfVolumes(task: TaskRecord, service: Service): DataNodes | undefined {
     const names = dataVolumes(this.#view, task);
-    if (!service) return undefined;
     if (names.length === 0) {
-      const ownsNamespaces = this.isJoined(task) && joinedServices(task.spec.container).length === 0;
+      const ownsNamespaces =
+        this.#namespacePeers(service).length > 0 && joinedServices(task.spec.container).length === 0;
       return ownsNamespaces && !isPerNode(service) ? this.#nodesForNew(service) : undefined;
     }
     const blocker = names.flatMap((name) => this.#blockingOperation(name, service, task) ?? [])[0];
@@ -139,12 +140,8 @@ export class VolumePlacement {
   }
 
   /** Whether other services or replicas share one of the task's volumes. Then its replicas do not get a volume each. */
-  isShared({ serviceId }: TaskRecord): boolean {
-    const service = this.#view.service(serviceId);
-    if (!service) return false;
-    return (
-      volumesOfAllReplicas(this.#view, service).length > 0 || this.#colocatedServices(service).length > 1
-    );
+  isShared(service: Service): boolean {
+    return volumesOfAllReplicas(this.#view, service).length > 0 || this.colocatedServices(service).length > 1;
   }
 
   /** Until when a task with a new volume waits for further services of its stack, which may mount it too. */
@@ -180,7 +177,7 @@ export class VolumePlacement {
     const ofServices = all.filter((copy) => !isOnlyOfGlobals(copy));
     const copies = ofServices.length > 0 ? ofServices : all;
     // Match by name only where the cluster has no record: for user-created volumes, and for additional replicas.
-    const isFurtherReplica = replicasIn(service.spec) > 1 && !this.isShared(task);
+    const isFurtherReplica = replicasIn(service.spec) > 1 && !this.isShared(service);
     const isUnrecorded = (node: Node) =>
       createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
@@ -209,7 +206,7 @@ export class VolumePlacement {
 
   /** For a service whose volumes are all new: the nodes that also suit the services which share volumes with it. */
   #nodesForNew(service: Service): DataNodes | undefined {
-    const colocated = this.#colocatedServices(service);
+    const colocated = this.colocatedServices(service);
     if (colocated.length < 2) return undefined;
     const narrow = (nodes: Node[], test: (node: Node) => boolean) =>
       nodes.some(test) ? nodes.filter(test) : nodes;
@@ -241,7 +238,7 @@ export class VolumePlacement {
   }
 
   /** The service and all services that share volumes or namespaces with it, transitively. */
-  #colocatedServices(service: Service): Service[] {
+  colocatedServices(service: Service): Service[] {
     return this.#colocated.getOrInsertComputed(service.id, () => {
       // keyed by name, since a service may appear with both its current and its planned spec
       const byName = new Map([[service.spec.name, service]]);

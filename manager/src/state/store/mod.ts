@@ -41,6 +41,7 @@ export {
   isPerNode,
   isReplicated,
   isUpdating,
+  slotOf,
   stackOf,
 } from "./service-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
@@ -63,7 +64,6 @@ export {
   isLive,
   isWanted,
   occupiesNode,
-  slotOf,
   writesData,
 } from "./task-state.ts";
 export { perView, type StoreView } from "./view.ts";

@@ -37,3 +37,8 @@ export function stackOf(
 export function isOfCurrentRun(job: Service, task: TaskRecord): boolean {
   return task.group.jobIteration === job.jobStatus?.iteration;
 }
+
+/** Identifies the task's slot within its service: its number, or the node of a global service. */
+export function slotOf(service: Service, task: TaskRecord): number | string {
+  return isPerNode(service) ? task.nodeId : task.slot;
+}

@@ -33,8 +33,3 @@ export function hasFailed(task: TaskRecord): boolean {
 export function writesData({ spec }: Pick<TaskRecord, "spec">): boolean {
   return dataMounts(spec.container.mounts).length > 0;
 }
-
-/** Identifies the task's slot within its service: its number, or the node of a global service. */
-export function slotOf({ slot, nodeId }: TaskRecord): number | string {
-  return slot || nodeId;
-}
