@@ -54,6 +54,7 @@ export class SimulatedEngine {
   #created = 0;
   /** Incremented when the machine is switched off. */
   #boot = 1;
+  memoryBytes = 16e9;
   /** Whether all calls fail. */
   unresponsive = false;
   /** The condition of the data root, as the node reports it. */
@@ -202,7 +203,7 @@ export class SimulatedEngine {
           description: NodeDescription.fromPartial({
             hostname: this.#machine,
             platform: { os: "linux", architecture: "x86_64" },
-            resources: { nanoCpus: 8e9, memoryBytes: 16e9 },
+            resources: { nanoCpus: 8e9, memoryBytes: this.memoryBytes },
             engineVersion: VERSION,
             plugins: ["Log/json-file", "Network/bridge", "Network/host", "Network/overlay", "Volume/local"],
             port: 2377,

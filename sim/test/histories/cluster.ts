@@ -111,9 +111,25 @@ export class Cluster {
       if (named && !isManager(named)) named.powerOff();
       this.#disturbedUntil = world.time.now + NODE_DOWN_MS;
     } else if (verb === "empty") for (const each of world.machines) this.programs.empty(each, args[0] ?? "");
+    else if (verb === "kill") this.#kill(args[0] ?? "");
     else if (verb === "power-on") named?.start();
     else throw new Error(`unknown step: ${verb}`);
     return 0;
+  }
+
+  /** Lets the service's first running container crash. */
+  #kill(service: string): void {
+    const running = this.world.machines.flatMap(({ engine }) =>
+      [...engine.containers.values()]
+        .filter(({ name, state }) => name.startsWith(`${service}.`) && state.status === "running")
+        .map(
+          ({ id }) =>
+            () =>
+              engine.exit(id, 1),
+        ),
+    );
+    running[0]?.();
+    this.#disturbedUntil = this.world.time.now + QUIET_MS;
   }
 
   /** Runs a command line against the first manager, from a project outside the repository. */

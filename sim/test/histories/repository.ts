@@ -37,6 +37,16 @@ export class Repository {
       const keys = Object.entries({ ...last?.[first], ...Object.fromEntries(pairs.map(splitPair)) });
       this.#commits.push({ ...last, [first]: Object.fromEntries(keys.filter(([, value]) => value !== "")) });
       delete own.commit;
+    } else if (verb === "rename") {
+      const renamed = (name: string): string => (name === first ? (pairs[0] ?? name) : name);
+      const services = Object.entries(this.#commits.at(-1) ?? {}).map(
+        ([name, keys]): [string, ComposeService] => [
+          renamed(name),
+          keys.depends_on ? { ...keys, depends_on: renamed(keys.depends_on) } : keys,
+        ],
+      );
+      this.#commits.push(Object.fromEntries(services.sort(([a], [b]) => (a < b ? -1 : 1))));
+      delete own.commit;
     } else if (verb === "checkout") {
       const behind = Number(first.split("~")[1] ?? 0);
       if (behind > 0) own.commit = Math.max(0, this.#commits.length - 1 - behind);

@@ -18,9 +18,18 @@ export interface HistoryResult {
 
 /** Runs a history, whose first step describes the cluster. It ends early at a violation of the check `until`. */
 export async function runHistory([first, ...steps]: Step[], until?: string): Promise<HistoryResult> {
-  const { seed = 1, managers = 1, workers = 0 } = Object.fromEntries(first?.words.map(splitPair) ?? []);
+  const {
+    seed = 1,
+    managers = 1,
+    workers = 0,
+    memory = "",
+  } = Object.fromEntries(first?.words.map(splitPair) ?? []);
   using cluster = new Cluster(Number(seed), { managers: Number(managers), workers: Number(workers) });
   const { world, programs } = cluster;
+  for (const [i, gigabytes] of memory.split(",").entries()) {
+    const engine = world.machines[i]?.engine;
+    if (engine && gigabytes) engine.memoryBytes = Number(gigabytes) * 1e9;
+  }
   using _ = withoutTerminal((text) => world.trace.log("stdout", text.trimEnd()));
   const oracle = new Oracle();
   const violations: HistoryResult["violations"] = [];

@@ -12,6 +12,8 @@ export class Draft {
   /** The services in the compose file. */
   readonly keys = new Set<string>();
   workers: number;
+  /** The memory of the first nodes, in GB. */
+  readonly memory: number[];
   readonly #random: Random;
   #serial = 0;
 
@@ -19,7 +21,9 @@ export class Draft {
     this.#random = seededRandom(seed);
     this.managers = managers;
     this.workers = managers > 1 ? this.int(0, 1) : this.int(1, 3);
-    this.add(`cluster: managers=${managers} workers=${this.workers} seed=${seed}`);
+    const sizes = seededRandom(seed + 1);
+    this.memory = Array.from({ length: managers + this.workers }, () => 4 + 2 * Math.floor(sizes.next() * 4));
+    this.add(`cluster: managers=${managers} workers=${this.workers} memory=${this.memory} seed=${seed}`);
   }
 
   add(...lines: string[]): void {

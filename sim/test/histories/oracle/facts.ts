@@ -42,11 +42,12 @@ export function stepsOn({ steps }: Round, service: string): Outcome[] {
   );
 }
 
-/** Whether the round may move tasks or data between nodes. */
+/** Whether the round may move tasks or data between nodes, or lets a task crash. */
 export function changesNodes({ steps }: Round): boolean {
   return steps.some(
     (step) =>
-      isCommand(step, "node", "backup restore", "volume") || /^(power|add-worker)/.test(step.words[0] ?? ""),
+      isCommand(step, "node", "backup restore", "volume") ||
+      /^(power|add-worker|kill)/.test(step.words[0] ?? ""),
   );
 }
 
@@ -64,6 +65,8 @@ export const replicasOf = ({ Spec }: ObservedService): number | undefined =>
   Spec.Mode?.Replicated?.Replicas ?? undefined;
 export const hasData = ({ Spec }: ObservedService): boolean =>
   Boolean(Spec.TaskTemplate.ContainerSpec.Mounts?.length);
+export const reservesMemory = ({ Spec }: ObservedService): boolean =>
+  Boolean(Spec.TaskTemplate.Resources?.Reservations?.MemoryBytes);
 export const hasHostPort = ({ Spec }: ObservedService): boolean =>
   Spec.EndpointSpec?.Ports?.some(({ PublishMode }) => PublishMode === "host") ?? false;
 
@@ -100,6 +103,20 @@ export function eligibleNodes({ nodes }: Observation, { Spec }: ObservedService)
 }
 
 export const nameOf = (node: Node): string => node.Description?.Hostname ?? "";
+
+/** Whether the memory that other services leave on the node is enough for one replica. */
+export function hasRoom({ services }: Observation, service: ObservedService, node: Node): boolean {
+  const memoryOf = ({ Spec }: ObservedService): number =>
+    Spec.TaskTemplate.Resources?.Reservations?.MemoryBytes ?? 0;
+  const reserved = [...services.values()]
+    .filter((other) => other !== service)
+    .reduce(
+      (sum, other) =>
+        sum + memoryOf(other) * other.running.filter((each) => each.node === nameOf(node)).length,
+      0,
+    );
+  return reserved + memoryOf(service) <= (node.Description?.Resources.MemoryBytes ?? 0);
+}
 
 export function maxPerNode(service: ObservedService): number {
   return hasHostPort(service) ? 1 : service.Spec.TaskTemplate.Placement?.MaxReplicas || Infinity;

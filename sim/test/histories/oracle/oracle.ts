@@ -1,6 +1,7 @@
 import type { Round, Violation } from "../observation.ts";
 import { availability } from "./availability.ts";
 import { canaries, withoutEndedCanary } from "./canaries.ts";
+import { keptRoom, renaming } from "./capacity.ts";
 import { data } from "./data.ts";
 import type { Checker, Report } from "./facts.ts";
 import { placement } from "./placement.ts";
@@ -10,7 +11,7 @@ import { replacements } from "./replacements.ts";
 import { requests } from "./requests.ts";
 
 /** The numbers with which the names of the checks begin. */
-export const GUARANTEES: string[] = ["1", "2", "3", "4", "5", "6", "7"];
+export const GUARANTEES: string[] = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
 
 /** Judges each round of a history by what its users have asked for. It shares no code with the managers. */
 export class Oracle {
@@ -25,6 +26,8 @@ export class Oracle {
     data(),
     protections(),
     requests,
+    keptRoom(),
+    renaming(),
   ];
 
   check(round: Round): Violation[] {

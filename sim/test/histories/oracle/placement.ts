@@ -14,6 +14,7 @@ import {
   maxPerNode,
   nameOf,
   replicasOf,
+  reservesMemory,
   stepsOn,
   zoneOf,
 } from "./facts.ts";
@@ -25,6 +26,8 @@ export const placement: Checker = (round, report) => {
     const count = after.running.length;
     if (step?.exitCode !== 0 || second || !isSteady(after) || count !== replicasOf(after) || count === 0)
       continue;
+    // on full nodes, replicas go where they fit
+    if (reservesMemory(after)) continue;
     const kept = after.running.filter((each) => before.running.includes(each));
     if (kept.length === 0 && before.running.length > 0 && !hasData(after))
       report("2-uneven-after-update", whyUneven(round.after, name));

@@ -8,6 +8,7 @@ import {
   eligibleNodes,
   hasData,
   hasHostPort,
+  hasRoom,
   isStackCommand,
   type Report,
   replicasOf,
@@ -113,7 +114,7 @@ function missingObjects({ services, objects }: Observation): string[] {
   });
 }
 
-/** A service that was accepted runs, unless its image, user or placement prevents that. */
+/** A service that was accepted runs, unless its image, user, placement or reservation prevents that. */
 function checkNewServices(round: Round, report: Report): void {
   if (changesNodes(round)) return;
   for (const [name, service] of round.after.services) {
@@ -121,7 +122,9 @@ function checkNewServices(round: Round, report: Report): void {
       !round.before.services.has(name) &&
       stepsOn(round, name).every((step) => isCommand(step, "service create"));
     const isPlaceable =
-      eligibleNodes(round.after, service).length > 0 && !hasData(service) && !hasHostPort(service);
+      eligibleNodes(round.after, service).some((node) => hasRoom(round.after, service, node)) &&
+      !hasData(service) &&
+      !hasHostPort(service);
     const isComplete = !missingObjects(round.after).some((text) => text.startsWith(`${name} `));
     if (isNew && isPlaceable && isComplete && canServe(service) && replicasOf(service) !== 0)
       report("7-accepted-but-never-runs", service.running.length === 0 && `${name} has no running task`);
