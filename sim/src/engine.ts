@@ -55,6 +55,8 @@ export class SimulatedEngine {
   /** Incremented when the machine is switched off. */
   #boot = 1;
   memoryBytes = 16e9;
+  /** The kinds of limits that the kernel lacks. */
+  unenforcedLimits: string[] = [];
   /** Whether all calls fail. */
   unresponsive = false;
   /** The condition of the data root, as the node reports it. */
@@ -203,7 +205,11 @@ export class SimulatedEngine {
           description: NodeDescription.fromPartial({
             hostname: this.#machine,
             platform: { os: "linux", architecture: "x86_64" },
-            resources: { nanoCpus: 8e9, memoryBytes: this.memoryBytes },
+            resources: {
+              nanoCpus: 8e9,
+              memoryBytes: this.memoryBytes,
+              limits: { unenforced: this.unenforcedLimits },
+            },
             engineVersion: VERSION,
             plugins: ["Log/json-file", "Network/bridge", "Network/host", "Network/overlay", "Volume/local"],
             port: 2377,

@@ -338,3 +338,41 @@ describe("nothing is reported as healthy from state that may be out of date:", f
     );
   });
 });
+
+describe("a limit that a node cannot enforce", function () {
+  this.timeout(60_000);
+  const WARNING = /service (shop_)?web runs without its memory limit on node1, whose kernel lacks/g;
+
+  async function withoutMemoryController(workers: number): Promise<Cluster> {
+    const cluster = new Cluster(1, { managers: 1, workers });
+    cluster.world.machines[0]!.engine.unenforcedLimits = ["memory"];
+    await cluster.world.setUp();
+    await cluster.prepare(parseHistory("alice: edit web image=app:1 mem_limit=64m")[0]!);
+    return cluster;
+  }
+
+  it("is refused by --strict, and otherwise causes one warning and a problem", async () => {
+    using cluster = await withoutMemoryController(0);
+    const strict = await run(cluster, "alice: creel up --strict");
+    assert.deepEqual([strict.exitCode, containerOf(cluster)], [1, undefined]);
+    assert.match(strict.output, WARNING);
+    for (const command of ["plan up", "up", "service create --name=web --limit-memory=64m app:1"]) {
+      const { output } = await run(cluster, `alice: creel ${command}`);
+      assert.equal(output.match(WARNING)?.length, 1, output);
+    }
+    assert.match(
+      (await run(cluster, "alice: creel status")).output,
+      /shop_web has a limit that is not enforced/,
+    );
+    assert.equal((await cluster.settle()).services.get("shop_web")?.running.length, 1);
+  });
+
+  it("is no reason to refuse or warn if the tasks run on other nodes", async () => {
+    using cluster = await withoutMemoryController(1);
+    const { exitCode, output } = await run(
+      cluster,
+      "alice: edit web deploy.replicas=2 \n alice: creel up --strict",
+    );
+    assert.deepEqual([exitCode, output.match(WARNING)], [0, null], output);
+  });
+});

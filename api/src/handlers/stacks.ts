@@ -116,7 +116,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   /** Starts or plans the deployment of a request, with the values of `creel env` substituted. */
   async function withDeploy<T>(
     request: StackRequest,
-    use: (deploy: Deploy, warnings: string[], external: string[]) => Promise<T>,
+    use: (deploy: Deploy, warnings: string[], external: string[], isStrict: boolean) => Promise<T>,
     body: DeployBody = readDeploy(request.body),
     stack: string = stackOf(request),
   ): Promise<T> {
@@ -125,12 +125,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     refuseOldClient(view, stack, body);
     return await env.hideInErrors(async () => {
       const { deploy, warnings, external } = await deployOf(request, body, env, stack);
-      const ineffective = body.Strict ? await ineffectiveIn(deploy, true) : [];
-      if (ineffective.length > 0)
-        throw new CreelError("ineffective_settings", {
-          settings: ineffective.map((text) => `\n  ${text}`).join(""),
-        });
-      return await use(deploy, warnings, external);
+      if (body.Strict) refuseIneffective(await ineffectiveIn(deploy, true));
+      return await use(deploy, warnings, external, Boolean(body.Strict));
     });
   }
 
@@ -176,7 +172,11 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
   }
 
   /** Docker's container often has the stack's port too, but a second writer is the more useful error. */
-  async function rehearseBesideDocker(deploy: Deploy, external: string[], { isPlan = false } = {}) {
+  async function rehearseBesideDocker(
+    deploy: Deploy,
+    external: string[],
+    { isPlan = false, isStrict = false },
+  ) {
     const specs = deploy.content?.services.map(({ spec }) => spec) ?? [];
     await awaitFreedPorts(context, specs);
     const check = async () => (await cluster.requireManager()).features.docker.check(deploy.stack, specs);
@@ -184,11 +184,24 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       explain: async () => (await check()).data,
       isPlan,
     });
+    // only the dry run knows the nodes of the tasks
+    const unenforced = specs.flatMap(({ name }) => result.plan.unenforcedLimits.get(name) ?? []);
+    if (isStrict) refuseIneffective(unenforced);
     const { data, warnings } = await check();
-    return { ...result, dockerData: data, volumeWarnings: [...result.volumeWarnings, ...data, ...warnings] };
+    return {
+      ...result,
+      unenforced,
+      dockerData: data,
+      volumeWarnings: [...result.volumeWarnings, ...data, ...warnings],
+    };
   }
 
-  async function planOf(deploy: Deploy, warnings: string[], external: string[] = []): Promise<StackPlan> {
+  async function planOf(
+    deploy: Deploy,
+    warnings: string[],
+    external: string[] = [],
+    isStrict = false,
+  ): Promise<StackPlan> {
     const {
       plan,
       changes,
@@ -198,22 +211,30 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       warnings: later,
       volumeWarnings,
       dockerData,
-    } = await rehearseBesideDocker(deploy, external, { isPlan: true });
+      unenforced,
+    } = await rehearseBesideDocker(deploy, external, { isPlan: true, isStrict });
     return {
       ...toPlan(plan),
       Changes: changes,
       ...(losses.length > 0 && { Losses: losses }),
       ...(rollback && { Rollback: rollback }),
       ...(canary && { Canary: canary }),
-      Ineffective: await ineffectiveIn(deploy),
+      Ineffective: [...(await ineffectiveIn(deploy)), ...unenforced],
       Policies: await policiesIn(deploy),
       ...(dockerData.length > 0 && { DockerData: dockerData }),
       Warnings: [...new Set([...warnings, ...plan.warnings, ...later, ...volumeWarnings])],
     };
   }
 
-  async function start(deploy: Deploy, warnings: string[], external: string[] = []): Promise<DeployResponse> {
-    const { volumeWarnings, rollback } = await rehearseBesideDocker(deploy, external);
+  async function start(
+    deploy: Deploy,
+    warnings: string[],
+    external: string[] = [],
+    isStrict = false,
+  ): Promise<DeployResponse> {
+    const { volumeWarnings, rollback, unenforced } = await rehearseBesideDocker(deploy, external, {
+      isStrict,
+    });
     const before = await cluster.view();
     const reply = await cluster.control(requestOf(deploy));
     const view = await cluster.view();
@@ -223,7 +244,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
       New,
       Replaces: New ? deploymentsOf(before, deploy.stack).find(openCanary)?.number : undefined,
       ...(rollback && { Rollback: rollback }),
-      Ineffective: await ineffectiveIn(deploy),
+      Ineffective: [...(await ineffectiveIn(deploy)), ...unenforced],
       Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],
     };
   }
@@ -366,4 +387,9 @@ function find(view: ClusterView, id: string) {
   const [stack = "", number] = id.split("/");
   if (!deployment) throw new CreelError("no_such_deployment", { stack, which: `deployment ${number}` });
   return deployment;
+}
+
+function refuseIneffective(texts: string[]): void {
+  if (texts.length > 0)
+    throw new CreelError("ineffective_settings", { settings: texts.map((text) => `\n  ${text}`).join("") });
 }

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { creel, docker } from "../../src/clients/cli.ts";
 import { type ClusterTask, nodesBy, runningTasks, Traffic } from "../../src/faults/faults.ts";
 import { loadTestImages } from "../../src/images/images.ts";
@@ -57,6 +59,55 @@ describe("placement, drain and rebalance", () => {
     return [...new Set(errs)].join(" / ");
   }
   const drain = (node: string) => cli().ok("node", "update", "--availability", "drain", node);
+
+  it("lowers a CPU limit to the node's CPUs, and explains a cpuset that no node has", async () => {
+    const { lab } = fixture;
+    await create("wide", "--limit-cpu", "4096");
+    const [node] = await placed("wide", 1);
+    const id = await docker(lab, node).ok("ps", "-q", "--filter", "name=wide.");
+    assert.equal(
+      await docker(lab, node).ok("inspect", "-f", "{{.HostConfig.NanoCpus}}", id),
+      `${await docker(lab, node).ok("info", "-f", "{{.NCPU}}")}000000000`,
+    );
+    const file = join(lab.dir, "pinned.yaml");
+    const plan = (cpuset: string) => {
+      writeFileSync(file, `{name: pinned, services: {web: {image: whoami, cpuset: "${cpuset}"}}}`);
+      return creel(lab).run(["plan", "up", "-f", file]);
+    };
+    const { stdout, stderr } = await plan("8000");
+    assert.match(stdout + stderr, /it needs the CPUs 8000 \(cpuset\), and the node has 0/);
+    const possible = await plan("0");
+    assert.doesNotMatch(possible.stdout + possible.stderr, /no suitable node/);
+  });
+
+  it("places a stack by its reservations, and keeps a crashed replica's room from waiting ones", async () => {
+    const { lab } = fixture;
+    const memory = Number(await cli().ok("info", "-f", "{{.MemTotal}}"));
+    const share = (percent: number) => `${Math.floor((memory * percent) / 100)}`;
+    const service = (percent: number, replicas: number) => ({
+      image: "whoami",
+      deploy: {
+        replicas,
+        restart_policy: { delay: "0s" },
+        resources: { reservations: { memory: share(percent) } },
+      },
+    });
+    const file = join(lab.dir, "full.yaml");
+    writeFileSync(
+      file,
+      JSON.stringify({ name: "full", services: { api: service(40, 4), redis: service(75, 1) } }),
+    );
+    await creel(lab).ok("up", "--now", "-f", file);
+    await create("queue", "--replicas", "2", "--reserve-memory", share(40));
+    assert.match(await refused("queue", 2), /insufficient resources on 3 nodes/);
+    const [before] = await tasks("full_redis");
+    await creel(lab).ok("kill", "--signal", "KILL", "full_redis");
+    await until("redis runs again", async () =>
+      (await tasks("full_redis")).some(({ ID }) => ID !== before!.ID),
+    );
+    assert.deepEqual(await tasks("queue"), []);
+    await creel(lab).ok("down", "--yes", "-f", file);
+  });
 
   it("uses constraints, labels, spread preferences and the maximum per node", async () => {
     await cli().ok("node", "update", "--label-add", "zone=a", "node1");

@@ -10,7 +10,7 @@ import {
 import { hostAccessOf } from "@creel/shared/host-access";
 import { putService, restoredSpec } from "../orchestration/loops/actions.ts";
 import { withMovedPorts } from "../orchestration/loops/readiness/moved-ports.ts";
-import { unfitOf } from "../orchestration/scheduler/mod.ts";
+import { unenforcedInSpec, unfitOf } from "../orchestration/scheduler/mod.ts";
 import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
 import {
   findPortClash,
@@ -48,7 +48,7 @@ export function createService(spec: ServiceSpec, context: RequestContext): Propo
   return {
     actions: [putService(service)],
     id: service.id,
-    warnings: [...adjusted.warnings, ...warnings, ...featureWarnings, ...unfitWarnings(view, service)],
+    warnings: [...adjusted.warnings, ...warnings, ...featureWarnings, ...nodeWarnings(view, service)],
   };
 }
 
@@ -116,7 +116,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
       ...oneMode.warnings,
       ...warnings,
       ...featureWarnings,
-      ...unfitWarnings(view, service),
+      ...nodeWarnings(view, service),
     ],
   };
 }
@@ -127,9 +127,11 @@ export function removeService(id: string, { view }: RequestContext): Proposal {
   return { actions: [{ kind: { $case: "removeService", value: id } }], id, warnings: [] };
 }
 
-function unfitWarnings(view: StoreView, service: Service): string[] {
+function nodeWarnings(view: StoreView, service: Service): string[] {
   const unfit = unfitOf(view, service);
-  return unfit ? [`service ${service.spec.name} has no task yet: ${unfit.text}`] : [];
+  return unfit
+    ? [`service ${service.spec.name} has no task yet: ${unfit.text}`]
+    : unenforcedInSpec(view, service);
 }
 
 /** Runs every feature's `fitService` hook on the spec, accumulating warnings. */

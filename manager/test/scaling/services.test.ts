@@ -249,6 +249,16 @@ describe("an autoscaled service", () => {
     assert.equal(sim.replicas, 2);
   });
 
+  it("takes the CPUs of its nodes for a limit that is above them", async () => {
+    const sim = new Scaling();
+    const labels = { ...RULE, "creel.scale.cpu": "50%" };
+    sim.up([service("worker", "worker:1", { labels, task: { limits: { nanoCpus: 16e9 } } })]);
+    sim.cores = () => 5.6 / sim.running("worker").length;
+    await sim.pass(120_000);
+    assert.equal(sim.replicas, 3);
+    assert.match(sim.why, /5\.6 cores in use, at 2 for each replica/);
+  });
+
   it("scales by a fraction of its CPU limit, ignoring startup usage", async () => {
     const sim = new Scaling();
     const labels = { ...RULE, "creel.scale.cpu": "50%" };

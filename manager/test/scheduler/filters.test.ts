@@ -57,6 +57,10 @@ const level = (has: string | undefined, needs: string, ...named: string[]) => ({
     },
   },
 });
+const cpuset = (cpus: string, cpusetCpus: string) => ({
+  spec: { container: { runOptions: { cpusetCpus } } },
+  node: { resources: { limits: { cpus } } },
+});
 const dataOn = (id: string) => ({ needs: { data: { ids: new Set([id]), text: "" } } });
 const failedDisk = {
   spec: { container: { mounts: [{ type: "bind", source: "/srv/data", target: "/data" }] } },
@@ -101,6 +105,8 @@ const TABLE: [string, Scene, string?][] = [
     "platform",
   ],
   ["reports no processor level", level(undefined, "v3")],
+  ["has the CPUs of its cpuset", cpuset("0-1", "1")],
+  ["lacks a CPU of its cpuset", cpuset("0-1", "1-2"), "engine"],
   ["has its data", dataOn("n1")],
   ["does not have its data", dataOn("n2"), "volume"],
   ["has a failed disk under its mount", failedDisk, "disk"],

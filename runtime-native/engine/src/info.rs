@@ -7,6 +7,7 @@ use creel_runtime::kernel_features::KernelFeatures;
 
 use crate::cdi;
 use crate::container::mounts::images::container_of;
+use crate::container::online;
 use crate::engine::Engine;
 use crate::logs::driver;
 use crate::proto::{InfoReply, SupportedLimits};
@@ -73,6 +74,8 @@ pub fn info(engine: &Engine) -> InfoReply {
             cpuset: support.cpuset,
             pids: support.pids_limit,
             oom_kill_disable: support.oom_kill_disable,
+            online_cpus: Some(online("cpu")),
+            online_memory_nodes: Some(online("node")),
         }),
         ipv6: creel_net::has_ipv6(),
         routed_subnets: routes.iter().map(ToString::to_string).collect(),

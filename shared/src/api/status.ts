@@ -23,6 +23,7 @@ export type ProblemKind =
   | "crash-loop"
   | "not-listening"
   | "out-of-memory"
+  | "limit-not-enforced"
   | "image-damaged"
   | "member-waits"
   | "member-address"

@@ -55,4 +55,6 @@ export interface Plan {
   /** False if the plan reached its limit before the cluster converged. */
   complete: boolean;
   warnings: string[];
+  /** By the name of a service, changed or not: the limits that the nodes of its tasks would not enforce. */
+  unenforcedLimits: Map<string, string[]>;
 }

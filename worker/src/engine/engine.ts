@@ -9,6 +9,7 @@ import {
   type NodeResources,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { nodeLimitsOf } from "@creel/shared/limits";
 import { dataMounts } from "@creel/shared/mount-kinds";
 import { describePlugins } from "@creel/shared/plugins";
 import { TASK_LABEL } from "@creel/shared/task-template";
@@ -96,6 +97,7 @@ export function workerEngine(
         resources: {
           nanoCpus: info.cpus * 1e9,
           memoryBytes: info.memoryBytes,
+          limits: nodeLimitsOf(info),
           ...withDevices(facts.genericResources, info.cdi?.devices ?? []),
         },
         engineVersion: facts.version,

@@ -4,6 +4,7 @@ import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { graceSeconds } from "@creel/shared/grace-period";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
+import { cpuLimitOn } from "@creel/shared/limits";
 import { hostnameTemplate } from "@creel/shared/members";
 import { GATEWAY_BRIDGE, REHEARSAL_BRIDGE } from "@creel/shared/owners";
 import { factsIn } from "@creel/shared/service-facts";
@@ -103,7 +104,7 @@ export function containerSpec(
     files,
     readOnly: container.readOnly,
     resources: {
-      nanoCpus: limits?.nanoCpus ?? 0,
+      nanoCpus: cpuLimitOn(task.spec, context.node),
       memory: limits?.memory ?? 0,
       memoryReservation: options?.memoryReservation ?? task.spec?.reservations?.memoryBytes ?? 0,
       memorySwap: options?.memorySwap,

@@ -17,6 +17,7 @@ import { risksOf } from "./risks.ts";
 import { withCommonCauses } from "./root-causes.ts";
 import { type ServiceHealth, type StatusContext, serviceHealth } from "./services.ts";
 import { sessionProblems } from "./sessions.ts";
+import { unenforcedLimitProblems } from "./unenforced-limits.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
@@ -45,6 +46,7 @@ export function healthOf(context: StatusContext, raft: RaftHealth): Health {
     ...sources.flatMap((source) => source.firstProblems?.(context, services) ?? []),
     ...services.flatMap((each) => each.problems),
     ...oomProblems(view, services, now),
+    ...unenforcedLimitProblems(view),
     ...damagedImageProblems(view, services),
     ...expiryProblems(context),
     ...busProblems(view),

@@ -3,7 +3,7 @@ import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/
 import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
 import { maxWaitingTasks } from "../../orchestration/loops/fill-slots.ts";
-import { strandedSleepers } from "../../orchestration/scheduler/mod.ts";
+import { strandedSleepers, unenforcedInTasks } from "../../orchestration/scheduler/mod.ts";
 import { isWanted, type Store, type StoreView } from "../../state/store/mod.ts";
 import { proposalFor } from "../requests.ts";
 import { differences, unplaced } from "./difference.ts";
@@ -71,6 +71,7 @@ export class ChangePlan {
     const changed = new Set(services.filter(({ change }) => change !== "none").map(({ id }) => id));
     const waiting = new Set(unplaced(this.#before).map((task) => task.id));
     const truncationWarnings = [...changed].flatMap((id) => missingTasksText(after, id) ?? []);
+    const unenforced = unenforcedInTasks(after);
     const fits =
       truncationWarnings.length === 0 &&
       !services.some(({ id }) => strandedSleepers(after).has(id)) &&
@@ -89,7 +90,16 @@ export class ChangePlan {
       fits,
       withoutANode: { ...nodeLosses, fits: fits && nodeLosses.fits },
       complete,
-      warnings: [...this.#warnings, ...truncationWarnings],
+      warnings: [
+        ...this.#warnings,
+        ...truncationWarnings,
+        ...[...changed]
+          .flatMap((id) => unenforced.get(id) ?? [])
+          .filter((text) => !this.#warnings.includes(text)),
+      ],
+      unenforcedLimits: new Map(
+        [...unenforced].map(([id, texts]) => [after.service(id)?.spec.name ?? "", texts]),
+      ),
     };
   }
 }

@@ -24,7 +24,7 @@ export interface Shortage {
 
 /** The nodes rejected by one filter. */
 export interface Rejection {
-  /** The filter's name: `ready`, `plugin`, `encryption`, `ipv6`, `constraint`, `platform`, `volume`, `devices`, `resources`, `host-port` or `max-replicas`. */
+  /** The filter's name: `ready`, `plugin`, `encryption`, `ipv6`, `constraint`, `platform`, `engine`, `volume`, `devices`, `resources`, `host-port` or `max-replicas`. */
   filter: string;
   nodes: NodeName[];
   /** In Docker's format: "insufficient resources on 2 nodes". */
@@ -64,10 +64,13 @@ export function noSuitableNode(requirements: Requirements, infos: readonly NodeI
   const all = rejections(requirements, infos);
   if (all.length === 0) return "no suitable node";
   const summary = `no suitable node (${all.map(([filter, refused]) => filter.short(refused.length)).join("; ")})`;
-  if (requirements.data) return `${summary}: ${requirements.data.text}`;
+  const [engine, [refusing] = []] = all.find(([{ name }]) => name === "engine") ?? [];
+  const refusal = engine && refusing && `it ${engine.detail(requirements, refusing)}`;
+  if (refusal || requirements.data)
+    return `${summary}: ${[refusal, requirements.data?.text].filter(Boolean).join("; ")}`;
   // spell out the image's platform: like the data's location, it is not visible in the user's spec
-  const [platform] = all.find(([{ name }]) => name === "platform") ?? [];
-  return platform ? `${summary}: it ${platform.detail(requirements)}` : summary;
+  const [platform, [first] = []] = all.find(([{ name }]) => name === "platform") ?? [];
+  return platform && first ? `${summary}: it ${platform.detail(requirements, first)}` : summary;
 }
 
 /** Nodes by the first filter that rejects them; the filter with most nodes comes first. */
@@ -86,7 +89,8 @@ function toRejection(filter: Filter, requirements: Requirements, infos: NodeInfo
     filter: filter.name,
     nodes: infos.map(nameOf),
     short: filter.short(infos.length),
-    text: shortages.length > 0 ? shortages.map(shortageText).join("; ") : filter.detail(requirements),
+    text:
+      shortages.length > 0 ? shortages.map(shortageText).join("; ") : filter.detail(requirements, infos[0]!),
     shortages,
   };
 }

@@ -6,6 +6,7 @@ import { blockingPlaces } from "../../state/locations/places.ts";
 import { acceptsTasks } from "../../state/store/mod.ts";
 import { meets } from "./constraints.ts";
 import { devicesText } from "./devices.ts";
+import { whyRefused } from "./engine-checks.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { fitsPlatform, platformsOf, platformsText } from "./platform.ts";
 import { constraintsOf, type Requirements } from "./requirements.ts";
@@ -18,8 +19,8 @@ export interface Filter {
   passes(requirements: Requirements, info: NodeInfo): boolean;
   /** The text in Docker's format for `n` rejected nodes. */
   short(n: number): string;
-  /** What the task requires. */
-  detail(requirements: Requirements): string;
+  /** What the task requires. `first` is one of the rejected nodes. */
+  detail(requirements: Requirements, first: NodeInfo): string;
 }
 
 const onNodes = (what: string) => (n: number) => `${what} on ${n} ${n === 1 ? "node" : "nodes"}`;
@@ -71,6 +72,13 @@ export const filters: readonly Filter[] = [
     passes: ({ spec }, { node }) => fitsPlatform(platformsOf(spec), node.description?.platform),
     short: onNodes("unsupported platform"),
     detail: ({ spec }) => `needs ${platformsText(platformsOf(spec))}`,
+  },
+  {
+    name: "engine",
+    stable: true,
+    passes: ({ engine }, { node }) => whyRefused(engine, node) === undefined,
+    short: onNodes("unsupported limits or runtime"),
+    detail: ({ engine }, { node }) => whyRefused(engine, node) ?? "",
   },
   {
     name: "volume",

@@ -12,4 +12,5 @@ export { FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "./node-info.ts";
 export { explainTask, hasDataElsewhere, sortByPlacement, suitsData, whyNotOn } from "./placement.ts";
 export { scheduler } from "./scheduler.ts";
 export { strandedSleepers } from "./stranded.ts";
+export { unenforcedInSpec, unenforcedInTasks } from "./unenforced.ts";
 export { unfitOf } from "./unfit.ts";

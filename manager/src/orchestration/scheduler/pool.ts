@@ -144,8 +144,8 @@ export class Pool {
 }
 
 /** The cache key of the pool for these requirements. */
-export function poolKey({ spec, plugins, encrypted, ipv6 }: Requirements): string {
+export function poolKey({ spec, plugins, encrypted, ipv6, engine }: Requirements): string {
   const { constraints = [], spread = [] } = spec.placement ?? {};
   const platforms = platformsOf(spec);
-  return JSON.stringify([constraints, platforms, spread, plugins, encrypted, ipv6, hasSize(spec)]);
+  return JSON.stringify([constraints, platforms, spread, plugins, encrypted, ipv6, engine, hasSize(spec)]);
 }

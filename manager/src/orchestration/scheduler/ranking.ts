@@ -4,12 +4,14 @@
 // 2. its affinities,
 // 3. the fewest of its tasks on a node.
 //
-// A new task also avoids nodes on which the service fails repeatedly. Ties go by other services' affinities, the node's load (its
+// A new task also avoids nodes on which the service fails repeatedly, or that cannot enforce its limits.
+// Ties go by other services' affinities, the node's load (its
 // reserved share and number of tasks), and then label value and node id, never by the order of a cache: a plan, which starts without
 // caches, has to select the same nodes.
 
 import { compareIds, type Millis } from "@creel/shared";
 import { Heap } from "@creel/shared/heap";
+import { unenforcedLimits } from "@creel/shared/limits";
 import type { TaskRecord } from "../../state/store/mod.ts";
 import { isMet, type Wish, type Wishes } from "./affinity.ts";
 import { filters } from "./filters.ts";
@@ -24,7 +26,7 @@ const MAX_LOAD = 2 ** 40;
 const MAX_MISSES = 2 ** 10;
 const MAX_FAILURES = 1000;
 
-/** What a branch has of the service. `infos`, only of a leaf: its nodes with tasks or recent failures of it. */
+/** What a branch has of the service. `infos`, only of a leaf: its nodes with tasks of it, or with a penalty. */
 interface Share {
   tasks: number;
   failing: number;
@@ -53,8 +55,10 @@ export class Ranking {
       for (const branch of this.#branchesOf(info))
         this.#fewestMisses.set(branch, Math.min(count, this.#fewestMisses.get(branch) ?? count));
     }
-    for (const info of usage.nodesWithService(requirements.serviceId)) {
-      const [tasks, isFailing] = [this.#tasksOn(info), this.#failuresOn(info) > 0];
+    const known = usage.nodesWithService(requirements.serviceId);
+    const lacking = [...usage.lackingLimits].filter((info) => this.#lacksLimits(info));
+    for (const info of lacking.length > 0 ? new Set([...known, ...lacking]) : known) {
+      const [tasks, isFailing] = [this.#tasksOn(info), this.#penaltyOf(info) > 0];
       for (const branch of tasks > 0 || isFailing ? this.#branchesOf(info) : []) {
         const share = this.#shares.getOrInsertComputed(branch, () => ({ tasks: 0, failing: 0, infos: [] }));
         share.tasks += tasks;
@@ -96,7 +100,7 @@ export class Ranking {
   sortNodes(infos: NodeInfo[]): NodeInfo[] {
     return infos.toSorted(
       (a, b) =>
-        this.#failuresOn(a) - this.#failuresOn(b) ||
+        this.#penaltyOf(a) - this.#penaltyOf(b) ||
         this.compare(a, b) ||
         this.#pool.loadOf(a) - this.#pool.loadOf(b) ||
         compareIds(b.node.id, a.node.id),
@@ -150,7 +154,7 @@ export class Ranking {
     return branch instanceof Fork ? this.#nodesOfFork(branch) : this.#nodesOfLeaf(branch);
   }
 
-  /** Among equal branches, the least busy one comes first. Those where the service fails on all nodes come last. */
+  /** Among equal branches, the least busy one comes first. Those in which all nodes have a penalty come last. */
   *#nodesOfFork(fork: Fork): Generator<NodeInfo, void> {
     const branches = [...fork.branches]
       .filter(([, branch]) => branch.nodes > 0)
@@ -211,9 +215,9 @@ export class Ranking {
     }
   }
 
-  /** Combines a node's failures with its score; and other services' affinities with its load. */
+  /** Combines a node's penalty with its score; and other services' affinities with its load. */
   #sortKey(info: NodeInfo): [number, number] {
-    const failures = Math.min(this.#failuresOn(info), MAX_FAILURES);
+    const failures = Math.min(this.#penaltyOf(info), MAX_FAILURES);
     return [
       failures * MAX_MISSES * MAX_TASKS + this.#nodeScore(info),
       clamp(this.missesOfOthers(info), MAX_MISSES) * MAX_LOAD + this.#pool.loadOf(info),
@@ -224,8 +228,16 @@ export class Ranking {
     return info.tasksOf(this.#requirements.serviceId);
   }
 
-  #failuresOn(info: NodeInfo): number {
-    return info.failurePenalty(this.#requirements, this.#now);
+  /** Above 0 for a node to avoid. Failing there is worse than running without a limit. */
+  #penaltyOf(info: NodeInfo): number {
+    return info.failurePenalty(this.#requirements, this.#now) || Number(this.#lacksLimits(info));
+  }
+
+  #lacksLimits(info: NodeInfo): boolean {
+    return (
+      this.#usage.lackingLimits.has(info) &&
+      unenforcedLimits(this.#requirements.spec, info.node.description).length > 0
+    );
   }
 
   /** The branches that contain the node, from the root down; none if the service cannot use the node. */

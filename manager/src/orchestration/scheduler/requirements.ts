@@ -4,6 +4,7 @@ import type { HostPort } from "@creel/shared/host-ports";
 import { policyOf } from "@creel/shared/policy";
 import { isIngress, type StoreView, type TaskGroup } from "../../state/store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
+import { type EngineNeeds, engineNeedsOf } from "./engine-checks.ts";
 
 /** An amount of `cpu` (in billionths), `memory` (in bytes) or a kind of generic resource. */
 export interface ResourceAmount {
@@ -54,6 +55,7 @@ export interface Requirements extends Reservation {
   encrypted: boolean;
   /** Whether one of its networks has IPv6, including the ingress network. */
   ipv6: boolean;
+  engine: EngineNeeds | undefined;
   maxReplicas: number;
   /** For one replacement: how many other slots of the service have a task on the node, even one that is about to leave. */
   otherSlotsOn?(nodeId: string): number;
@@ -80,6 +82,7 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
     plugins: pluginsOf(view, spec),
     encrypted: networks.some((network) => network?.encrypted),
     ipv6: networks.some((network) => network?.spec?.ipv6),
+    engine: engineNeedsOf(spec),
     ...reservationOf(template),
     isCache: policyOf(view.service(serviceId)?.spec).data.isCache,
     maxReplicas: spec.members ? 1 : (spec.placement?.maxReplicas ?? 0),

@@ -27,6 +27,8 @@ interface PendingReservation {
 /** The resources in use on all nodes, updated with each change of the store. */
 export class Usage {
   readonly holds: Holds = new Holds(this);
+  /** The nodes that cannot enforce some kind of limit. */
+  readonly lackingLimits: Set<NodeInfo> = new Set();
   private infos = new Map<string, NodeInfo>();
   private readonly nodesByService = new Map<string, Set<NodeInfo>>();
   /** Reservations that the store does not contain yet, by task id. */
@@ -60,7 +62,9 @@ export class Usage {
     this.changedNodes = [];
     this.pools.clear();
     this.nodesByService.clear();
-    this.infos = new Map(view.nodes().map((node) => [node.id, new NodeInfo(node)]));
+    this.infos = new Map();
+    this.lackingLimits.clear();
+    for (const node of view.nodes()) this.putNode(node.id, node);
     for (const task of view.records()) this.count(task, 1);
     this.holds.rebuild(view);
   }
@@ -167,7 +171,10 @@ export class Usage {
       info.removed = true;
       this.infos.delete(id);
     }
-    if (info) this.changedNodes.push(info);
+    if (!info) return;
+    this.changedNodes.push(info);
+    if (node?.description?.resources?.limits?.unenforced.length) this.lackingLimits.add(info);
+    else this.lackingLimits.delete(info);
   }
 
   private evictPools() {

@@ -44,6 +44,7 @@ pub use handle::Container;
 pub use index::ContainerIndex;
 pub use lifecycle::wait::Condition;
 use process::exec_store::Execs;
+pub use spec::resource_limits::online;
 
 /// What containers need of the rest of the engine.
 pub struct Dependencies {

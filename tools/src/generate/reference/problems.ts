@@ -26,6 +26,10 @@ const PROBLEMS: Record<ProblemKind, [when: string, alertAfter: string]> = {
     "the kernel's [OOM killer](../cluster/resources.md#out-of-memory-oom) killed a process of a task; shown for an hour, or until the service is updated or restarted",
     "at once",
   ],
+  "limit-not-enforced": [
+    "a task runs on a node whose kernel [cannot enforce one of its limits](../cluster/resources.md#limits-that-a-node-cannot-enforce)",
+    "at once",
+  ],
   "image-damaged": [
     "a task lacks files because an earlier release [unpacked its image incorrectly](../cluster/upgrade.md#images-unpacked-by-earlier-releases)",
     "at once",

@@ -96,7 +96,7 @@ function ruleText(view: StoreView, { service, rule, replicas }: AutoscaledServic
   if (!hasLoadTarget(rule)) return undefined;
   const targets = [
     ...(rule.requests === undefined ? [] : [`${rule.requests} requests in flight`]),
-    ...(rule.cpu === undefined ? [] : [`${rounded(targetCores(service.spec, rule))} cores`]),
+    ...(rule.cpu === undefined ? [] : [`${rounded(targetCores(view, service, rule))} cores`]),
     ...(rule.metric === undefined ? [] : [`${rule.metric.target} of its custom metric`]),
   ];
   const text = `it autoscales between ${rule.min} and ${rule.max} replicas, one for each ${targets.join(" or ")}`;

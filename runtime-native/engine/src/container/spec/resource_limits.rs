@@ -93,7 +93,7 @@ fn check_set(what: &str, name: &str, asked: &str, there: &str) -> Result<()> {
 }
 
 /// The kernel's list of CPUs or memory nodes, such as `0-7`.
-fn online(kind: &str) -> String {
+pub fn online(kind: &str) -> String {
     let list = fs::read_to_string(format!("/sys/devices/system/{kind}/online"));
     list.unwrap_or_default().trim().to_owned()
 }

@@ -1,12 +1,14 @@
 // Aggregates the nodes' samples into one load reading per service.
+
 import { type Millis, maxOf } from "@creel/shared";
 import type { ProcessorTime, TaskLoad, TaskQuestion } from "@creel/shared/gen/cluster/v1/load.ts";
-import type { Load, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Load, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { cpuLimitOn } from "@creel/shared/limits";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { Metric, ScalingRule } from "@creel/shared/policy";
 import { nodeName, taskName } from "../../../../diagnostics/causes/format.ts";
 import type { ActivityReading } from "../../../../diagnostics/proxies/activity.ts";
-import type { StoreView, TaskRecord } from "../../../../state/store/mod.ts";
+import { isLive, occupiesNode, type StoreView, type TaskRecord } from "../../../../state/store/mod.ts";
 import type { AutoscaledService } from "../replicas.ts";
 import { type Reading, STALE_MS } from "./decide.ts";
 
@@ -82,8 +84,18 @@ export function computeReading(
 }
 
 /** The cores that a replica is meant to use: a share of its limit, or else of its reservation, or else of one core. */
-export function targetCores({ task }: ServiceSpec, { cpu = 0 }: ScalingRule): number {
-  return (cpu * (task.limits?.nanoCpus || task.reservations?.nanoCpus || 1e9)) / 1e9;
+export function targetCores(view: StoreView, service: Service, { cpu = 0 }: ScalingRule): number {
+  return (cpu * (meanCpuLimit(view, service) || service.spec.task.reservations?.nanoCpus || 1e9)) / 1e9;
+}
+
+/** In billionths; 0: none. Nodes with fewer CPUs lower the limit of their replicas. */
+function meanCpuLimit(view: StoreView, { id, spec: { task } }: Service): number {
+  if (!task.limits?.nanoCpus) return 0;
+  const limits = view
+    .recordsOfService(id)
+    .filter((each) => isLive(each) && occupiesNode(each))
+    .map(({ nodeId }) => cpuLimitOn(task, view.node(nodeId)?.description));
+  return limits.length > 0 ? sum(limits) / limits.length : task.limits.nanoCpus;
 }
 
 function requestsOf(serviceId: string, target: number, { activity }: LoadSamples): PartialReading {
@@ -115,10 +127,10 @@ function cpuLoadOf(
   if (warm.length === 0) return { isComplete: false, failure };
   const usual = sum(warm.map(({ cores }) => cores)) / warm.length;
   const total = sum(used.map(({ cores, isWarm }) => (isWarm ? cores : Math.min(cores, usual))));
-  const target = targetCores(service.spec, rule);
+  const target = targetCores(view, service, rule);
   const isComplete = used.length === tasks.length;
   // without a limit, most programs cannot use more than one core
-  const limit = (service.spec.task.limits?.nanoCpus ?? 0) / 1e9;
+  const limit = meanCpuLimit(view, service) / 1e9;
   const mean = total / tasks.length;
   const isAtCeiling = limit > 0 ? mean >= SATURATED * limit : Math.abs(mean - 1) <= 1 - SATURATED;
   const saturated = isComplete && isAtCeiling && mean > target ? tasks.length : 0;
