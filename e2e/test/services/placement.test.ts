@@ -109,6 +109,16 @@ describe("placement, drain and rebalance", () => {
     await creel(lab).ok("down", "--yes", "-f", file);
   });
 
+  it("spreads the new replicas of a service with a volume, and keeps the first data in a scale-down", async () => {
+    await create("files", "--mount", "source=files,target=/data");
+    const home = await placed("files", 1);
+    const { stderr } = await creel(fixture.lab).run(["service", "scale", "files=3"]);
+    assert.match(stderr, /new replicas on other nodes start with an empty one/);
+    assert.deepEqual(await placed("files", 3), ["node1", "node2", "node3"]);
+    await creel(fixture.lab).ok("service", "scale", "files=1");
+    assert.deepEqual(await placed("files", 1), home);
+  });
+
   it("uses constraints, labels, spread preferences and the maximum per node", async () => {
     await cli().ok("node", "update", "--label-add", "zone=a", "node1");
     await cli().ok("node", "update", "--label-add", "zone=a", "--label-add", "disk=ssd", "node2");

@@ -314,6 +314,71 @@ describe("in a stack of creel up", () => {
   });
 });
 
+describe("a scaled service with a volume", () => {
+  function scale(sim: Sim, replicas: number, task = {}): string[] {
+    const { id, meta, spec } = sim.view.service("db")!;
+    const next = { ...withVolume(replicas), labels: spec.labels, task: { ...spec.task, ...task } };
+    const warnings = request(sim, {
+      $case: "updateService",
+      value: { id, version: meta!.version, spec: next, rollback: false },
+    });
+    sim.run(20_000);
+    return warnings.filter((text) => text.includes("start with an empty one"));
+  }
+
+  for (const maxReplicas of [0, 1])
+    it(`spreads its new replicas with a warning, with at most ${maxReplicas || "any number"} on a node`, () => {
+      const { sim, home } = withDatabase();
+      const [first] = sim.live("db");
+      const warnings = scale(sim, 3, { placement: aTaskSpec({ placement: { maxReplicas } }).placement });
+      assert.match(`${warnings}`, new RegExp(`the data of volume data is on host-${home}, and new replicas`));
+      assert.deepEqual(sim.perNode("db"), { n1: 1, n2: 1, n3: 1 });
+      assert.equal(sim.live("db").find(({ slot }) => slot === 1)?.id, first!.id);
+    });
+
+  it("leaves an existing replica with its data while that node is down", () => {
+    const { sim, home } = withDatabase();
+    sim.kill(home);
+    scale(sim, 2);
+    assert.deepEqual(
+      sim.live("db").map(({ slot }) => slot),
+      [2],
+    );
+    assert.match(errors(sim)[0]!, /which is down/);
+  });
+
+  it("stays on one node if another service mounts the volume, or if it only reads", () => {
+    const { sim, home } = withDatabase();
+    sim.service("reader", { ...withVolume(1), name: "reader" });
+    assert.deepEqual([scale(sim, 3), sim.perNode("db")], [[], { [home]: 3 }]);
+    const reading = threeNodes();
+    const spec = withVolume(1);
+    spec.task.container.mounts[0]!.readOnly = true;
+    reading.service("db", spec);
+    reading.run(10_000);
+    assert.deepEqual([scale(reading, 3), new Set(nodeOf(reading)).size], [[], 1]);
+  });
+
+  it("starts on the data that a removed service has left", () => {
+    const { sim, home } = withDatabase();
+    removeDatabase(sim);
+    sim.service("again", { ...withVolume(3), name: "again" });
+    sim.run(10_000);
+    assert.deepEqual(sim.perNode("again"), { [home]: 3 });
+  });
+
+  it("keeps a replica on the oldest copy in a scale-down, even one that does not run", () => {
+    const { sim, home } = withDatabase();
+    scale(sim, 3);
+    sim.kill(home);
+    sim.run(20_000);
+    scale(sim, 1);
+    sim.revive(home);
+    sim.run(20_000);
+    assert.deepEqual(nodeOf(sim), [home]);
+  });
+});
+
 describe("services that share volumes", () => {
   it("run on one node that suits them all, in whichever order a stack's services are created", () => {
     const sim = threeNodes();

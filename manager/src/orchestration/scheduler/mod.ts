@@ -9,6 +9,7 @@ export { fitsSpec } from "./filters.ts";
 export { gapsOf } from "./held-room.ts";
 export { planMoves, planSpreading } from "./moves.ts";
 export { FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "./node-info.ts";
+export { slotsOnOldestCopies, volumesPerNode } from "./own-volumes.ts";
 export { explainTask, hasDataElsewhere, sortByPlacement, suitsData, whyNotOn } from "./placement.ts";
 export { scheduler } from "./scheduler.ts";
 export { strandedSleepers } from "./stranded.ts";

@@ -33,6 +33,7 @@ import {
 import { DirectoryPlacement } from "./directories.ts";
 import { fitsSpec } from "./filters.ts";
 import { ownerOf, placesForNewMember } from "./members.ts";
+import { isOfReplica, volumesPerNode } from "./own-volumes.ts";
 import { commonNodes, type DataNodes } from "./requirements.ts";
 import { nodesOfUnreported, nodesWithExternal, toDataNodes } from "./volume-nodes.ts";
 
@@ -162,7 +163,7 @@ export class VolumePlacement {
     return [...Locations.of(this.#view).copiesOf(name), ...(this.#claims.get(name) ?? [])];
   }
 
-  /** The nodes where the task finds its data in one volume; undefined if there is no data. */
+  /** The nodes where the task finds its data in one volume; undefined if there is no data, or if it may start without. */
   #locate(name: string, service: Service, task: TaskRecord): DataNodes | undefined {
     const view = this.#view;
     const all = this.#copiesOf(name);
@@ -181,6 +182,12 @@ export class VolumePlacement {
     const isUnrecorded = (node: Node) =>
       createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
+    const mayCreate =
+      isFurtherReplica &&
+      named.length === 0 &&
+      volumesPerNode(view, service).includes(name) &&
+      copies.every((copy) => isOfReplica(view, name, service, copy));
+    if (mayCreate && copies.length > 0) return undefined;
     const candidates = [
       ...copies,
       ...(isFurtherReplica ? named : nodesWithOldestVolume(named, name, task)).map(newCopy),

@@ -1,11 +1,13 @@
 import { CreelError, invalid, isNonEmpty } from "@creel/shared";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { placeOn } from "@creel/shared/places";
 import { isTemplate, policyOf } from "@creel/shared/policy";
 import { isFolder } from "@creel/shared/volume-mounts";
 import type { Proposal, RequestContext } from "../../../control/proposal.ts";
+import { volumesPerNode } from "../../../orchestration/scheduler/mod.ts";
 import { volumesOfAllReplicas } from "../../../state/feature-state/compose-services.ts";
 import { replicasIn } from "../../../state/feature-state/scaling-rule.ts";
 import {
@@ -109,8 +111,23 @@ export function volumeWarnings(
   );
   return [
     ...sharingWarnings(spec, view).filter((warning) => !before.includes(warning)),
+    ...(existing && replicasIn(spec) > replicasIn(existing) ? emptyVolumeWarnings(spec, view) : []),
     ...(replicasIn(spec) === 1 ? added.flatMap(({ source }) => ambiguityWarning(source, view) ?? []) : []),
   ];
+}
+
+function emptyVolumeWarnings(spec: ServiceSpec, view: StoreView): string[] {
+  return volumesPerNode(view, Service.fromPartial({ spec })).flatMap((name) => {
+    const having = new Set(
+      Locations.of(view)
+        .copiesOf(name)
+        .map(({ nodeId }) => nodeId),
+    );
+    const nodes = view.nodes().filter(({ id }) => having.has(id));
+    return nodes.length === 0 || nodes.length === view.nodes().length
+      ? []
+      : `service ${spec.name}: the data of volume ${name} is on ${hostnames(nodes)}, and new replicas on other nodes start with an empty one: to share the data, add a constraint such as node.hostname==${hostnames(nodes.slice(0, 1))}`;
+  });
 }
 
 /** Warns if the spec lets two tasks write to one volume at the same time. */

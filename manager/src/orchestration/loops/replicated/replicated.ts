@@ -19,7 +19,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../../state/store/mod.ts";
-import { sortByPlacement } from "../../scheduler/mod.ts";
+import { slotsOnOldestCopies, sortByPlacement } from "../../scheduler/mod.ts";
 import { newCause, setDesiredState, stopTasks } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
 import { fillSlots, maxWaitingTasks, remainingTaskQuota } from "../fill-slots.ts";
@@ -110,7 +110,7 @@ function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]
 
 /**
  * Slots to remove: first those that do not serve or are ejected, then the worst placed, or in a stack of `creel up` the highest.
- * Members always lose the highest, since their own cluster knows them by their numbers.
+ * Members always lose the highest, since their own cluster knows them by their numbers. One slot stays with the oldest data.
  */
 function pickSurplus(
   view: StoreView,
@@ -140,7 +140,11 @@ function pickSurplus(
   const failing = highestFirst
     .filter((slot) => !serving.has(slot))
     .sort((a, b) => (usefulness.get(a) ?? 0) - (usefulness.get(b) ?? 0));
-  return [...failing, ...worstFirst].slice(0, count);
+  const order = [...failing, ...worstFirst];
+  const kept = slotsOnOldestCopies(view, service, [...filled.values()].flat()).flatMap(
+    (slots) => order.findLast((slot) => slots.has(slot)) ?? [],
+  );
+  return [...order.filter((slot) => !kept.includes(slot)), ...new Set(kept)].slice(0, count);
 }
 
 /**
