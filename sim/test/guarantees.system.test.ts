@@ -376,3 +376,24 @@ describe("a limit that a node cannot enforce", function () {
     assert.deepEqual([exitCode, output.match(WARNING)], [0, null], output);
   });
 });
+
+describe("scaling to the present number", function () {
+  this.timeout(60_000);
+
+  it("leaves a paused update paused, but starts a stopped service", async () => {
+    using cluster = new Cluster(1, ONE_NODE);
+    await cluster.world.setUp();
+    await succeed(
+      cluster,
+      "alice: edit web image=app:1 deploy.replicas=3 \n alice: creel up \n alice: creel compose stop",
+    );
+    await succeed(cluster, "alice: creel service scale shop_web=3");
+    assert.equal((await cluster.settle()).services.get("shop_web")?.running.length, 3);
+    await run(cluster, "alice: creel service update --update-order=stop-first --image=broken:1 shop_web");
+    const stored = () => cluster.world.view()?.serviceByName("shop_web");
+    const before = stored();
+    assert.equal(before?.updateStatus?.state, "paused");
+    await run(cluster, "alice: creel service scale shop_web=3");
+    assert.deepEqual(stored(), before);
+  });
+});

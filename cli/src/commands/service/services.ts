@@ -157,9 +157,12 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
       changes,
     );
     const rule = changes.size > 0 ? ruleText(policyOfSpec(spec).wantedScaling) : undefined;
-    showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
+    // an update that changes nothing would resume a paused one
+    const isUnchanged = changes.size === 0 && replicas === service.Spec.Mode.Replicated?.Replicas;
+    if (!isUnchanged || (await isStopped(context, service)))
+      showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
     ids.push(service.ID);
-    // Warn here, because the managers cannot distinguish scaling to the current count from an unrelated update.
+    // the managers warn only of another count
     const activeRule =
       replicas && replicas === service.Spec.Mode.Replicated?.Replicas && policyOfSpec(spec).wantedScaling;
     if (activeRule && !rule) context.warn(manualScaleWarning(name, replicas, activeRule));
@@ -172,6 +175,11 @@ async function scaleServices(context: Context, args: string[], o: WaitOptions & 
     return `${name} ${[...number, ...(rule ? [rule] : [])].join(", and ")}`;
   });
   await waitFor(context, ids, o);
+}
+
+async function isStopped({ client }: Context, { ID }: Service): Promise<boolean> {
+  const query = { filters: JSON.stringify({ id: [ID] }), status: true };
+  return (await client.call("GET /services", { query })).some(({ ServiceStatus }) => ServiceStatus?.Stopped);
 }
 
 const noLookup = () => Promise.reject(invalid("scaling looks up no networks, secrets or configs"));
