@@ -22,6 +22,7 @@ import { busyboxImage } from "../src/images/images.ts";
 import { bootOrderChecks } from "./guest/boot-order.ts";
 import { suiteOf } from "./guest/checks.ts";
 import { storageSuiteCheck } from "./guest/devicemapper.ts";
+import { liveLimitChecks } from "./guest/live-limits.ts";
 import { powerChecks } from "./guest/power.ts";
 import { contains, type Selection } from "./guest/suite.ts";
 import { TESTS, validationChecks } from "./guest/validation.ts";
@@ -66,7 +67,7 @@ export async function checkoutDisk(disk: string, selection: Selection): Promise<
     cpSync(realpathSync(which("docker")), join(tree, "guest/docker"));
     writeFileSync(join(tree, "guest/whoami.tar"), await whoamiImage());
     writeFileSync(join(tree, "guest/busybox.tar"), await busyboxImage());
-    if (contains(suiteOf("v2", selection), powerChecks.name)) {
+    if ([powerChecks, liveLimitChecks].some(({ name }) => contains(suiteOf("v2", selection), name))) {
       writeFileSync(join(tree, "guest/programs.tar"), await programsImage());
       cpSync(join(root, "e2e/stacks/ledger"), join(tree, "guest/ledger"), { recursive: true });
     }

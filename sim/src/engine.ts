@@ -245,6 +245,11 @@ export class SimulatedEngine {
       },
       startContainer,
       stopContainer: (id, grace) => call(1, () => this.#stop(id, grace)),
+      updateLimits: (id, limits) =>
+        call(1, () => {
+          const given = Object.entries(limits).filter(([, value]) => value !== 0);
+          Object.assign(this.#get(id).spec.resources!, Object.fromEntries(given));
+        }),
       removeContainer: (id) =>
         call(10, () => {
           this.#get(id);

@@ -13,6 +13,7 @@ import type {
 } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth, Started, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
+import type { LiveLimits } from "@creel/shared/limits";
 
 /** The parts of creel-engine that the worker uses. Methods reject with a `CreelError`. */
 export interface Engine {
@@ -39,6 +40,8 @@ export interface Engine {
   startContainer(id: string, start?: StartOptions): Promise<StartedContainer>;
   /** SIGTERM (or the container's own signal), then SIGKILL after `graceSeconds`. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;
+  /** Changes the limits of a container, also while it runs. Those that are 0 stay as they are. */
+  updateLimits(id: string, limits: LiveLimits): Promise<void>;
   /** Removes the container and its anonymous volumes; kills it first if it is running. */
   removeContainer(id: string): Promise<void>;
   inspectContainer(id: string): Promise<Container>;

@@ -82,6 +82,11 @@ export class SimulatedEngine implements Engine {
     this.#call(`stop ${id}`);
     if (this.#get(id).state!.status === "running") this.exit(id, 143);
   }
+  updateLimits: Engine["updateLimits"] = async (id, limits) => {
+    const given = Object.entries(limits).filter(([, value]) => value !== 0);
+    this.#call(`update ${id} ${given.map((each) => each.join("=")).join(" ")}`);
+    Object.assign(this.#get(id).spec!.resources!, Object.fromEntries(given));
+  };
   async removeContainer(id: string) {
     this.#call(`remove ${id}`);
     this.records.delete(id);

@@ -566,3 +566,55 @@ describe("a task's container", () => {
     assert.throws(() => expandTemplate(endless, context, "env"), /takes too many steps/);
   });
 });
+
+describe("a task with data whose limits change", () => {
+  const twoCpus = NodeDescription.fromPartial({ ...node, resources: { nanoCpus: 2e9 } });
+  const mounts = [{ type: "volume", source: "data", target: "/data" }];
+  const limited = (limits: object, more = {}) =>
+    task({ spec: { container: { image: "app:1", mounts }, limits }, ...more });
+  const updates = ({ calls }: SimulatedEngine) => calls.filter((call) => /^(update|stop)/.test(call));
+
+  async function running(limits: object) {
+    const started = setUp(undefined, undefined, twoCpus);
+    started.tasks.set(limited(limits));
+    await started.reached(TaskState.TASK_STATE_RUNNING);
+    return started;
+  }
+
+  it("gets them in its container, with the CPUs of the node as the highest limit", async () => {
+    const { engine, tasks } = await running({ memory: 100, nanoCpus: 1e9, pidsLimit: 10 });
+    const steps = [
+      [{ memory: 200, nanoCpus: 1e9, pidsLimit: -1 }, "memory=200 pidsLimit=-1"],
+      [{ memory: 200, nanoCpus: 8e9, pidsLimit: -1 }, "nanoCpus=2000000000"],
+      [{ memory: 200, nanoCpus: 5e8, pidsLimit: -1 }, "nanoCpus=500000000"],
+      [{ memory: 200, pidsLimit: -1 }, "nanoCpus=2000000000"],
+    ] as const;
+    for (const [i, [limits]] of steps.entries()) {
+      tasks.set(limited(limits));
+      await until("the update", () => updates(engine).length > i || undefined);
+    }
+    assert.deepEqual(
+      updates(engine),
+      steps.map(([, change]) => `update c-1 ${change}`),
+    );
+  });
+
+  it("gets them from a worker that did not run at the time", async () => {
+    const { engine } = await running({ memory: 100 });
+    const { tasks } = setUp(engine, undefined, twoCpus);
+    await tasks.adoptContainers();
+    tasks.set(limited({ memory: 200 }, { status: { state: TaskState.TASK_STATE_RUNNING } }));
+    await until("the update", () => updates(engine)[0]);
+    assert.deepEqual(updates(engine), ["update c-1 memory=200"]);
+  });
+
+  it("fails if the engine refuses them, so that its successor has them", async () => {
+    const { engine, tasks, reached } = await running({ memory: 100 });
+    engine.updateLimits = () => Promise.reject(new Error("no such cgroup"));
+    tasks.set(limited({ memory: 200 }));
+    assert.match(
+      (await reached(TaskState.TASK_STATE_FAILED)).err,
+      /cannot change its limits in place: no such cgroup/,
+    );
+  });
+});

@@ -40,6 +40,7 @@ export function simulatedEngine(number: number): Engine {
     async stopContainer(id) {
       ended.get(id)?.({ exitCode: 143, error: "" });
     },
+    async updateLimits() {},
     async removeContainer(id) {
       pids.delete(id);
       ended.delete(id);

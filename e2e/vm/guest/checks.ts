@@ -5,6 +5,7 @@ import { containerChecks } from "./containers.ts";
 import { dataRootChecks } from "./data-root.ts";
 import { deviceMapperChecks, storageSuiteCheck } from "./devicemapper.ts";
 import { failedInstallChecks, installedCheck, machineCheck, removalCheck } from "./install.ts";
+import { liveLimitChecks } from "./live-limits.ts";
 import { ociChecks } from "./oci.ts";
 import { oldKernelChecks } from "./old-kernel.ts";
 import { ensureInstalled, ensurePurged } from "./package.ts";
@@ -37,6 +38,7 @@ const all: Item[] = [
       userChecks,
       deviceMapperChecks,
       withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),
+      liveLimitChecks,
       bootOrderChecks,
       powerChecks,
       // After the clusters, whose heartbeats time out if the machine is still busy with its writes.

@@ -8,9 +8,12 @@ import {
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
+import { MANAGED_PARTS } from "@creel/shared/spec-differences";
 import { putService, restoredSpec } from "../orchestration/loops/actions.ts";
 import { withMovedPorts } from "../orchestration/loops/readiness/moved-ports.ts";
+import { findUnaffectedTasks } from "../orchestration/loops/updater/unaffected-tasks.ts";
 import { unenforcedInSpec, unfitOf } from "../orchestration/scheduler/mod.ts";
+import { changesLimitsInPlace } from "../state/feature-state/mod.ts";
 import { applyScalingRule, scalingAfter } from "../state/feature-state/scaling-rule.ts";
 import {
   findPortClash,
@@ -114,6 +117,7 @@ export function updateService(request: UpdateService, context: RequestContext): 
     warnings: [
       ...adjusted.warnings,
       ...oneMode.warnings,
+      ...inPlaceNotes(view, existing, service),
       ...warnings,
       ...featureWarnings,
       ...nodeWarnings(view, service),
@@ -125,6 +129,18 @@ export function updateService(request: UpdateService, context: RequestContext): 
 export function removeService(id: string, { view }: RequestContext): Proposal {
   if (!view.service(id)) throw new CreelError("no_such_service", { id });
   return { actions: [{ kind: { $case: "removeService", value: id } }], id, warnings: [] };
+}
+
+function inPlaceNotes(view: StoreView, before: Service, after: Service): string[] {
+  const { name } = after.spec;
+  if (!changesLimitsInPlace(view, before.spec.task, after.spec, [...MANAGED_PARTS, "credentials"])) return [];
+  // the store has yet to give the new spec its version
+  const ids = findUnaffectedTasks(view, { ...after, specVersion: -1 });
+  return ids.length > 0
+    ? [
+        `service ${name} gets its new limits without a restart: if its program sizes itself at its start, run creel service restart ${name}`,
+      ]
+    : [];
 }
 
 function nodeWarnings(view: StoreView, service: Service): string[] {

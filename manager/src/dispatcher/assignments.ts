@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type AssignedNetwork, Assignments, Primaries } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { liveLimitsOf } from "@creel/shared/limits";
 import { isTemplate } from "@creel/shared/policy";
 import { containerSource } from "../orchestration/loops/identity/containers.ts";
 import { specWithHostname } from "../orchestration/loops/identity/host-names.ts";
@@ -166,7 +167,10 @@ export class AssignmentTracker {
     this.#tasks.set(id, current);
     // the leader may have marked it as running with outdated listeners, which the node then reports again
     const isReleased = sent?.awaitsPorts && !current.awaitsPorts;
-    if (sent?.desired !== current.desired || isReleased) this.#unsent.set(id, current.desired);
+    const hasNewLimits =
+      sent && sent.spec !== task.spec && !isDeepStrictEqual(liveLimitsOf(sent.spec), liveLimitsOf(task.spec));
+    if (sent?.desired !== current.desired || isReleased || hasNewLimits)
+      this.#unsent.set(id, current.desired);
   }
 
   #diffSpared(view: StoreView, id: string): void {

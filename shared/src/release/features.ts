@@ -25,6 +25,9 @@ export interface Feature {
 /** Records of released addresses. An older manager would apply the same entries without writing them. */
 export const RELEASED_ADDRESSES: Feature = { what: "remembering released addresses", level: 8 };
 
+/** An older node would keep the old limits of a task that it runs. */
+export const LIMITS_IN_PLACE: Feature = { what: "changing limits without a restart", level: 8 };
+
 /**
  * The options of services that are features: the leader refuses a request that adds one while it is off. A new kind of request has
  * `Handler.needs` instead, and a new behaviour of the managers asks {@link isEnabled}.

@@ -43,3 +43,21 @@ export function unenforcedLimits(spec: TaskSpec, node: NodeDescription | undefin
 export function cpuLimitOn({ limits }: TaskSpec, node: NodeDescription | undefined): number {
   return Math.min(limits?.nanoCpus ?? 0, node?.resources?.nanoCpus || Number.POSITIVE_INFINITY);
 }
+
+/** The limits that can change while a container runs. For each, 0 means that it is not set, and -1 that there is none. */
+export interface LiveLimits {
+  nanoCpus: number;
+  memory: number;
+  memorySwap: number;
+  pidsLimit: number;
+}
+
+export function liveLimitsOf({ limits, container }: TaskSpec): LiveLimits {
+  const { nanoCpus = 0, memory = 0, pidsLimit = 0 } = limits ?? {};
+  return { nanoCpus, memory, memorySwap: container.runOptions?.memorySwap ?? 0, pidsLimit };
+}
+
+/** Whether a limit is certainly higher. One that is not set may stand for a default of the node. */
+export function isRaised(from: number, to: number): boolean {
+  return to === -1 ? from !== -1 : from > 0 && to > from;
+}

@@ -8,6 +8,7 @@ import {
   type NodePlugin,
   type NodeResources,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { nodeLimitsOf } from "@creel/shared/limits";
 import { dataMounts } from "@creel/shared/mount-kinds";
@@ -83,6 +84,9 @@ export function workerEngine(
   }
   return {
     wasKilledAtLimit: (id) => wasAtLimit(readOomRecords(), id),
+    async updateLimits(id, limits) {
+      await containers.update({ id, resources: Resources.fromPartial(limits), restart: undefined }, limit);
+    },
     async describe() {
       const [info, listeners, volumes] = await Promise.all([
         engine.info({}, limit),

@@ -65,6 +65,6 @@ export class EngineCalls {
   }
 }
 
-function isTransient(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   return TRANSIENT_ERRORS.some((code) => isCreelError(error, code));
 }

@@ -10,6 +10,7 @@ import type { RunnerEnvironment } from "./environment.ts";
 import { notYetHealthyText, unhealthyText } from "./health.ts";
 import { type HookFailure, POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
 import type { ListenerWatch } from "./listeners.ts";
+import { LimitUpdates } from "./live-limits.ts";
 import { joinedContainers } from "./neighbours.ts";
 import {
   CONTAINER_GONE,
@@ -71,6 +72,7 @@ export class Supervision {
   readonly #env: RunnerEnvironment;
   readonly #containerId: string;
   readonly #runner: Runner;
+  readonly #limits: LimitUpdates;
   #postStart: "running" | "done" | undefined;
   #stopping: Promise<void> | undefined;
   /** Set if the worker stopped the task on its own initiative. */
@@ -87,6 +89,7 @@ export class Supervision {
     this.#env = env;
     this.#containerId = containerId;
     this.#runner = runner;
+    this.#limits = new LimitUpdates(env);
   }
 
   /** Observes the running container until it exits. `started` is the engine's answer to its start, if this worker has it. */
@@ -138,6 +141,10 @@ export class Supervision {
     if (container?.state?.status !== "running") return;
     const { state } = container;
     this.#runner.onPid(state.pid);
+    if (!this.#stopping && this.#limits.isDue(this.#runner.task())) {
+      const failure = await this.#limits.apply(this.#runner.task(), container);
+      if (failure) this.#stopping ??= this.#stop(failure);
+    }
     const isRunning = this.#runner.state() === TaskState.TASK_STATE_RUNNING;
     if (isRunning && (state.health !== "unhealthy" || this.#runner.task().isSpared)) {
       this.#runner.listeners.follow(container);

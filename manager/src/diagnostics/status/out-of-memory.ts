@@ -2,6 +2,7 @@ import { type Millis, minOf } from "@creel/shared";
 import { binarySize } from "@creel/shared/amounts";
 import type { Risk } from "@creel/shared/api/status";
 import type { OomKill, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isRaised } from "@creel/shared/limits";
 import { hostnameOf } from "@creel/shared/node-name";
 import { oomReason } from "@creel/shared/oom-reason";
 import { isSameTask, MANAGED_PARTS } from "@creel/shared/spec-differences";
@@ -67,5 +68,8 @@ export function memoryRisks(view: StoreView): Risk[] {
 function isOfCurrentVersion(view: StoreView, service: Service, { taskId, time }: OomKill): boolean {
   const task = view.record(taskId);
   const isSame = !task || isSameTask(task.spec, service.spec.task, MANAGED_PARTS);
-  return isSame && time > (service.updateStatus?.startedAt ?? 0);
+  // a limit that was raised in place began no update
+  const [before = 0, now = 0] = [service.previousSpec, service.spec].map((spec) => spec?.task.limits?.memory);
+  const since = service.updateStatus?.startedAt ?? (isRaised(before, now) ? service.meta?.updatedAt : 0);
+  return isSame && time > (since ?? 0);
 }

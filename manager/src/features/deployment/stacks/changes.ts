@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { append } from "@creel/shared";
 import { composeKeys } from "@creel/shared/compose-keys";
-import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Secret, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deployment,
   DeploymentStep,
@@ -14,7 +14,9 @@ import {
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
+import { MANAGED_PARTS } from "@creel/shared/spec-differences";
 import { sentParts } from "@creel/shared/stack";
+import { changesLimitsInPlace } from "../../../state/feature-state/mod.ts";
 import { applyScalingRule } from "../../../state/feature-state/scaling-rule.ts";
 import { CONFIGS, dataOf, SECRETS, type SecretOrConfigKind } from "../../../state/secrets-and-configs.ts";
 import { isJob, isLive, type StoreView, taskPorts } from "../../../state/store/mod.ts";
@@ -22,7 +24,7 @@ import { updatedNetwork } from "./networks.ts";
 import { renamedHostWarnings } from "./renamed-hosts.ts";
 import { hasFailedRun, rerunsOf } from "./reruns.ts";
 import type { Round } from "./round.ts";
-import { type NewValues, targetOf } from "./target.ts";
+import { type NewValues, type Target, targetOf } from "./target.ts";
 
 /** The detail of a change that gives a secret or config another value. */
 export const NEW_VALUE = "value";
@@ -154,7 +156,15 @@ export const replacesTasks = (differences: string[]): boolean =>
 function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
   const current = view.serviceByName(spec.name);
   if (!current) return true;
-  return replacesTasks(targetOf(view, spec, current, newValues).differences);
+  return replacesTasksOf(view, current, targetOf(view, spec, current, newValues));
+}
+
+function replacesTasksOf(view: StoreView, current: Service, { spec, differences }: Target): boolean {
+  const isInPlace = changesLimitsInPlace(view, current.spec.task, spec, MANAGED_PARTS);
+  // the new values of secrets and configs are not in the spec yet
+  return replacesTasks(
+    isInPlace ? differences.filter((field) => !field.startsWith("TaskTemplate.")) : differences,
+  );
 }
 
 /** `renewed`: the earlier services that get new tasks. `reason`: why this one does even if it has not changed. */
@@ -196,7 +206,7 @@ function stepOf(
     return current.stopped
       ? { step, change: { action: "update", details: ["is stopped"] } }
       : { step: { ...step, changes: false } };
-  const isReplaced = replacesTasks(differences);
+  const isReplaced = replacesTasksOf(view, current, { spec: target, differences });
   if (!isReplaced && rerunReasons.length > 0) step.forceUpdate++;
   const details = isReplaced ? differences : [...differences, ...rerunReasons];
   const keys = composeKeys(details, target, current.spec);

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isSameTask, MANAGED_PARTS, type TaskPart } from "@creel/shared/spec-differences";
+import { changesLimitsInPlace } from "../../../state/feature-state/mod.ts";
 import {
   isLive,
   type StoreView,
@@ -13,6 +14,7 @@ import { fitsSpec } from "../../scheduler/mod.ts";
 /**
  * Live tasks of an older spec version that already run what the current spec specifies, so that they need not be
  * replaced. So are those whose ingress ports have changed: load balancers use a task's own ports once it is outdated.
+ * And so are those whose node can change their limits in place.
  */
 export function findUnaffectedTasks(view: StoreView, service: Service): string[] {
   const requested = service.spec;
@@ -33,7 +35,7 @@ export function findUnaffectedTasks(view: StoreView, service: Service): string[]
     const hasImage = task.state >= TaskState.TASK_STATE_READY;
     const same = hasImage ? pulled : notPulled;
     const runsTheSame = same.getOrInsertComputed(task.group, () =>
-      isSame(task.group, requested, hasImage ? [...MANAGED_PARTS, "credentials"] : MANAGED_PARTS),
+      isSame(view, task.group, requested, hasImage ? [...MANAGED_PARTS, "credentials"] : MANAGED_PARTS),
     );
     if (runsTheSame && canKeepNode(view, service, task)) ids.push(task.id);
   }
@@ -47,9 +49,14 @@ function canKeepNode(view: StoreView, service: Service, task: TaskRecord): boole
   return node !== undefined && fitsSpec(service.spec.task, node);
 }
 
-function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec, ignored: readonly TaskPart[]): boolean {
+function isSame(
+  view: StoreView,
+  { spec, ports }: TaskGroup,
+  requested: ServiceSpec,
+  ignored: readonly TaskPart[],
+): boolean {
   return (
-    isSameTask(spec, requested.task, ignored) &&
+    (isSameTask(spec, requested.task, ignored) || changesLimitsInPlace(view, spec, requested, ignored)) &&
     isDeepStrictEqual(taskPorts(ports), taskPorts(requested.endpoint?.ports ?? []))
   );
 }

@@ -11,7 +11,7 @@ import { replicasForShare, takesShare } from "@creel/shared/kinds/canary";
 import { ROLLOUTS, startsBeside } from "@creel/shared/kinds/rollout";
 import { contextIn, policyOf, updateOrder } from "@creel/shared/policy";
 import { isSameTask } from "@creel/shared/spec-differences";
-import { updatePlanOf } from "../../../../state/feature-state/mod.ts";
+import { changesLimitsInPlace, updatePlanOf } from "../../../../state/feature-state/mod.ts";
 import { replicasIn } from "../../../../state/feature-state/scaling-rule.ts";
 import { isJob, isLive, taskPorts } from "../../../../state/store/mod.ts";
 import { baselineTasks } from "../probes/baseline.ts";
@@ -42,7 +42,8 @@ export function beginForUpdate(round: Round, service: Service, next: ServiceSpec
   const current = service.spec;
   const portsOf = (spec: ServiceSpec) => taskPorts(spec.endpoint?.ports ?? []);
   const keepsTasks =
-    isSameTask(current.task, next.task) && isDeepStrictEqual(portsOf(current), portsOf(next));
+    (isSameTask(current.task, next.task) || changesLimitsInPlace(round.view, current.task, next)) &&
+    isDeepStrictEqual(portsOf(current), portsOf(next));
   if (keepsTasks && !changesChecks(current, next)) {
     if (hasNoReplicas(current) && !hasNoReplicas(next)) beginRollout(round, service.id, next);
     else if (wasUnproven(round.view, round.deployment, next.name)) beginRollout(round, service.id, next);
