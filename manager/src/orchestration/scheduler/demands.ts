@@ -1,6 +1,6 @@
 // The room that a deployment still needs: for its pending tasks, and for those of services that start later.
 import { type Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { Deployment, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, isStepOver } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
 import { plannedServices } from "../../state/feature-state/planned-services.ts";
@@ -57,15 +57,19 @@ interface Missing {
   requirements: Requirements;
 }
 
-/** The services that the deployment changes and has not finished with, each with the spec that it gets. */
+/** The services that the deployment changes and has not finished with, each with the spec that it gets. None if nothing reserves. */
 export function openServices(view: StoreView, deployment: Deployment): Service[] {
+  const { services } = contentOf(view, deployment.content);
+  const reserves = ({ spec }: StackService): boolean =>
+    reservesAnything({ serviceId: "", spec: spec.task, ports: spec.endpoint?.ports ?? [] });
+  if (!services.some(reserves)) return [];
   const planned = new Map(plannedServices(view, deployment.stack)?.map((each) => [each.spec.name, each]));
   const open = new Set(
     deployment.steps.flatMap((step) =>
       step.changes && !isStepOver(step) && !step.awaitsPromotion ? step.service : [],
     ),
   );
-  return contentOf(view, deployment.content).services.flatMap(({ spec: { name } }) => {
+  return services.flatMap(({ spec: { name } }) => {
     const [current, next] = [view.serviceByName(name), planned.get(name)];
     const service = next ? resolved(view, next, current) : current;
     return service && open.has(name) && !hasSchedule(service.spec) ? service : [];
@@ -88,7 +92,6 @@ function resolved(view: StoreView, planned: Service, current: Service | undefine
 /** What these services have yet to reserve. Tasks that share a volume or a namespace need one piece together. */
 export function demandsOf(context: Context, services: Service[]): Demand[] {
   const { view, volumes } = context;
-  if (!services.some((service) => reservesAnything(nextTask(service).group))) return [];
   if (services.reduce((sum, service) => sum + slotCount(view, service), 0) > MAX_TASKS) return [];
   const together = new Map<string, Missing[]>();
   const demands: Demand[] = [];

@@ -38,7 +38,8 @@ export class Holds {
     for (const { before, after } of changed.tasks.values()) {
       const task = after ?? before;
       const mayOpenGap = (!before || isFinished(task)) && reservesAnything(task.group);
-      if (mayOpenGap || this.#byService.has(task.serviceId)) ids.add(task.serviceId);
+      if (mayOpenGap || (this.#byService.size > 0 && this.#byService.has(task.serviceId)))
+        ids.add(task.serviceId);
     }
     let hasLeftRoom = this.#used.size > 0;
     this.#used.clear();

@@ -58,10 +58,8 @@ export class Lookahead {
     const reserves = reservesAnything(first.group);
     const service = round.view.service(first.serviceId);
     const stack = stackOf(service);
-    // a task without a reservation may still choose the node for others
-    const matters =
-      stack && (reserves || first.spec.container.mounts.length > 0 || round.volumes.isJoined(first));
-    const deployment = matters ? currentDeployment(round.view, stack) : undefined;
+    // also for a task without a reservation, which may choose the node for others by a volume
+    const deployment = stack ? currentDeployment(round.view, stack) : undefined;
     const batch =
       service && deployment
         ? this.#guide(round, deployment, service, tasks, limit)

@@ -82,6 +82,7 @@ export class NodeInfo {
    * by the number first: they do not add to the share, so they would all go to one node.
    */
   load(hasSize: boolean): number {
+    if (this.wantedCpu + this.wantedMemory === 0) return hasSize ? this.tasks : this.tasks * LOAD_RANGE;
     const { nanoCpus = 0, memoryBytes = 0 } = this.node.description?.resources ?? {};
     const reserved = Math.max(this.wantedCpu / (nanoCpus || 1), this.wantedMemory / (memoryBytes || 1));
     // whole numbers, so that sums do not depend on their order

@@ -27,10 +27,10 @@ export class Pending {
     for (const group of this.groups.keys()) if (which(group)) this.due.add(group);
   }
 
-  /** Removes and returns the groups to schedule, in the order of their oldest tasks by `compare`, and then by age. */
-  *take(compare: (a: TaskRecord, b: TaskRecord) => number): Generator<[TaskGroup, PendingTasks]> {
+  /** Removes and returns the groups to schedule. `sort` gets the oldest task of each. */
+  *take(sort: (firsts: TaskRecord[]) => TaskRecord[]): Generator<[TaskGroup, PendingTasks]> {
     const firsts = [...this.due].map((group) => oldest(this.groups.get(group)!));
-    for (const { group } of firsts.sort((a, b) => compare(a, b) || a.createdAt - b.createdAt)) {
+    for (const { group } of firsts.length > 1 ? sort(firsts) : firsts) {
       this.due.delete(group);
       yield [group, this.groups.get(group)!];
     }

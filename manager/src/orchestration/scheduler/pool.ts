@@ -36,7 +36,9 @@ export class Leaf {
   }
 
   remove(candidate: Candidate): void {
-    this.candidates.splice(this.candidates.indexOf(candidate, this.positionOf(candidate)), 1);
+    // usually the least busy one has got a task
+    if (this.candidates.at(-1) === candidate) this.candidates.pop();
+    else this.candidates.splice(this.candidates.indexOf(candidate, this.positionOf(candidate)), 1);
     this.addToTotals(-1, -candidate.load);
   }
 

@@ -4,6 +4,7 @@ import { policyOf } from "@creel/shared/policy";
 import { joinedServices } from "@creel/shared/stack";
 import { mayReleaseData } from "../../state/locations/mod.ts";
 import {
+  acceptsTasks,
   type ChangeSet,
   inBatches,
   isWanted,
@@ -13,12 +14,14 @@ import {
 } from "../../state/store/mod.ts";
 import { Affinities } from "./affinity.ts";
 import type { ContainerSource, RoundContext } from "./assign.ts";
+import { fitsSpec } from "./filters.ts";
 import type { PlacementHooks } from "./hooks.ts";
 import { Lookahead } from "./lookahead.ts";
 import { byNeeds, type Needs, sizesIn } from "./needs.ts";
 import { oldest, Pending } from "./pending.ts";
+import { platformsOf } from "./platform.ts";
 import type { AwaitedTasks } from "./replacements.ts";
-import { requirementsOf, reservesAnything } from "./requirements.ts";
+import { reservesAnything } from "./requirements.ts";
 import { Usage } from "./usage.ts";
 import { VolumePlacement } from "./volumes.ts";
 
@@ -75,7 +78,7 @@ export function scheduler(
       awaitedTasks,
     };
     const assignments: TaskAssignment[] = [];
-    for (const [group, tasks] of pending.take(placementOrder(round))) {
+    for (const [group, tasks] of pending.take((firsts) => inPlacementOrder(round, firsts))) {
       const until = Math.max(
         round.volumes.waitsUntil(oldest(tasks)),
         affinities.waitsUntil(group.serviceId, usage),
@@ -97,33 +100,37 @@ export function scheduler(
   };
 }
 
-/** Tasks that reserve something go first, by their needs. A service with affinities follows those that it names. */
-function placementOrder({
-  view,
-  usage,
-  volumes,
-  affinities,
-}: RoundContext): (a: TaskRecord, b: TaskRecord) => number {
-  const known = new Map<TaskRecord, Needs>();
+/** Tasks that reserve something go first, by their needs, and then the oldest. A service with affinities follows those that it names. */
+function inPlacementOrder({ usage, volumes, affinities }: RoundContext, tasks: TaskRecord[]): TaskRecord[] {
   let sizeOf: ReturnType<typeof sizesIn> | undefined;
-  const measure = (task: TaskRecord): Needs => {
-    sizeOf ??= sizesIn(usage.nodes());
-    const tied =
-      task.nodeId !== "" ? 1 : task.spec.container.mounts.length > 0 && volumes.nodesFor(task)?.ids.size;
-    return {
-      suitableNodes: tied || usage.pool(requirementsOf(view, task.group)).size,
-      size: sizeOf(task.spec),
-    };
-  };
-  const needsOf = (task: TaskRecord): Needs => known.getOrInsertComputed(task, measure);
-  const isLate = ({ serviceId }: TaskRecord): number => Number(!!affinities.of(serviceId)?.own.length);
-  return (a, b) => {
-    const [first, second] = [reservesAnything(a.group), reservesAnything(b.group)];
+  const nodeCounts = new Map<string, number>();
+  const suitableNodes = (task: TaskRecord): number => {
+    if (task.nodeId !== "") return 1;
+    const withData = task.spec.container.mounts.length > 0 && volumes.nodesFor(task)?.ids.size;
+    const { placement } = task.spec;
+    // counted by constraints and platforms, since the other filters seldom differ between services
+    const key = placement ? JSON.stringify([placement.constraints, platformsOf(task.spec)]) : "";
     return (
-      isLate(a) - isLate(b) ||
-      (first && second ? byNeeds(needsOf(a), needsOf(b)) : Number(second) - Number(first))
+      withData ||
+      nodeCounts.getOrInsertComputed(
+        key,
+        () => usage.nodes().filter(({ node }) => acceptsTasks(node) && fitsSpec(task.spec, node)).length,
+      )
     );
   };
+  const needsOf = (task: TaskRecord): Needs => {
+    if (!reservesAnything(task.group)) return { suitableNodes: Number.MAX_SAFE_INTEGER, size: [0, 0] };
+    sizeOf ??= sizesIn(usage.nodes());
+    return { suitableNodes: suitableNodes(task), size: sizeOf(task.spec) };
+  };
+  return tasks
+    .map((task) => ({
+      task,
+      late: Number(!!affinities.of(task.serviceId)?.own.length),
+      needs: needsOf(task),
+    }))
+    .sort((a, b) => a.late - b.late || byNeeds(a.needs, b.needs) || a.task.createdAt - b.task.createdAt)
+    .map(({ task }) => task);
 }
 
 /** Whether a change may have freed resources, so that pending tasks fit. */
