@@ -1,10 +1,6 @@
 // The room that a deployment still needs: for its pending tasks, and for those of services that start later.
 import { type Service, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Deployment, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { contentOf, isStepOver } from "@creel/shared/kinds/deployment";
-import { hasSchedule } from "@creel/shared/schedule";
-import { plannedServices } from "../../state/feature-state/planned-services.ts";
-import { replicasIn, withKeptReplicas } from "../../state/feature-state/scaling-rule.ts";
+import { replicasIn } from "../../state/feature-state/scaling-rule.ts";
 import { dataVolumes } from "../../state/locations/mod.ts";
 import {
   isJob,
@@ -57,42 +53,11 @@ interface Missing {
   requirements: Requirements;
 }
 
-/** The services that the deployment changes and has not finished with, each with the spec that it gets. None if nothing reserves. */
-export function openServices(view: StoreView, deployment: Deployment): Service[] {
-  const { services } = contentOf(view, deployment.content);
-  const reserves = ({ spec }: StackService): boolean =>
-    reservesAnything({ serviceId: "", spec: spec.task, ports: spec.endpoint?.ports ?? [] });
-  if (!services.some(reserves)) return [];
-  const planned = new Map(plannedServices(view, deployment.stack)?.map((each) => [each.spec.name, each]));
-  const open = new Set(
-    deployment.steps.flatMap((step) =>
-      step.changes && !isStepOver(step) && !step.awaitsPromotion ? step.service : [],
-    ),
-  );
-  return services.flatMap(({ spec: { name } }) => {
-    const [current, next] = [view.serviceByName(name), planned.get(name)];
-    const service = next ? resolved(view, next, current) : current;
-    return service && open.has(name) && !hasSchedule(service.spec) ? service : [];
-  });
-}
-
-function resolved(view: StoreView, planned: Service, current: Service | undefined): Service {
-  const spec = withKeptReplicas(planned.spec, current?.spec);
-  const networks = spec.task.networks.map((use) => ({
-    ...use,
-    target: view.networkByName(use.target)?.id ?? use.target,
-  }));
-  return {
-    ...planned,
-    spec: { ...spec, task: { ...spec.task, networks } },
-    ports: spec.endpoint?.ports ?? [],
-  };
-}
-
 /** What these services have yet to reserve. Tasks that share a volume or a namespace need one piece together. */
 export function demandsOf(context: Context, services: Service[]): Demand[] {
   const { view, volumes } = context;
   if (services.reduce((sum, service) => sum + slotCount(view, service), 0) > MAX_TASKS) return [];
+  if (!services.some((service) => reservesAnything(nextTask(service).group))) return [];
   const together = new Map<string, Missing[]>();
   const demands: Demand[] = [];
   for (const service of services) {

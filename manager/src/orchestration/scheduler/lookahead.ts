@@ -5,9 +5,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Node, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { currentDeployment, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { policyOf } from "@creel/shared/policy";
+import { deploymentIdOf, openServices } from "../../state/feature-state/planned-services.ts";
 import {
   acceptsTasks,
   type ChangeSet,
@@ -21,13 +20,14 @@ import {
   type TaskRecord,
 } from "../../state/store/mod.ts";
 import { type AssignmentBatch, assign, type RoundContext } from "./assign.ts";
-import { demandsOf, openServices, slotKey } from "./demands.ts";
+import { demandsOf, slotKey } from "./demands.ts";
 import { type Booking, pack, withBookings } from "./packing.ts";
 import { oldest, type PendingTasks } from "./pending.ts";
 import { reservesAnything } from "./requirements.ts";
 
 /** A deployment's packing. */
 interface Layout {
+  deploymentId: string | undefined;
   bookings: Booking[];
   isComplete: boolean;
   /** By `slotKey`. */
@@ -36,7 +36,7 @@ interface Layout {
 
 /** Assigns tasks so that the later services of their deployment find room. */
 export class Lookahead {
-  /** By deployment id. */
+  /** By stack. */
   readonly #layouts = new Map<string, Layout>();
 
   /** Forgets the layouts that the changes may have outdated. */
@@ -45,10 +45,9 @@ export class Lookahead {
     const hasOtherNodes = changed.nodes
       .values()
       .some(({ before, after }) => !isSameForPacking(before, after));
-    for (const [id, layout] of this.#layouts) {
-      const deployment = view.of(DEPLOYMENTS).get(id);
-      const isOver = !deployment || hasEnded(deployment);
-      if (isOver || hasOtherNodes || (hasFreedRoom && !layout.isComplete)) this.#layouts.delete(id);
+    for (const [stack, layout] of this.#layouts) {
+      const isOver = deploymentIdOf(view, stack) !== layout.deploymentId;
+      if (isOver || hasOtherNodes || (hasFreedRoom && !layout.isComplete)) this.#layouts.delete(stack);
     }
   }
 
@@ -59,25 +58,23 @@ export class Lookahead {
     const service = round.view.service(first.serviceId);
     const stack = stackOf(service);
     // also for a task without a reservation, which may choose the node for others by a volume
-    const deployment = stack ? currentDeployment(round.view, stack) : undefined;
+    const isDeploying = stack && deploymentIdOf(round.view, stack);
     const batch =
-      service && deployment
-        ? this.#guide(round, deployment, service, tasks, limit)
-        : assign(round, tasks, limit);
+      service && isDeploying ? this.#guide(round, stack, service, tasks, limit) : assign(round, tasks, limit);
     if (service && reserves) this.#forgetOverrun(service, batch.assignments, tasks);
     return batch;
   }
 
   #guide(
     round: RoundContext,
-    deployment: Deployment,
+    stack: string,
     service: Service,
     tasks: PendingTasks,
     limit: number,
   ): AssignmentBatch {
     const { name } = service.spec;
-    const isKnown = this.#layouts.has(deployment.id);
-    let layout = this.#layouts.getOrInsertComputed(deployment.id, () => layOut(round, deployment));
+    const isKnown = this.#layouts.has(stack);
+    let layout = this.#layouts.getOrInsertComputed(stack, () => layOut(round, stack));
     if (layout.bookings.length === 0) return assign(round, tasks, limit);
     if (mayFollow(round, service, tasks)) {
       const { nodeIds } = layout;
@@ -89,20 +86,20 @@ export class Lookahead {
     }
     if (!reservesAnything(oldest(tasks).group)) return assign(round, tasks, limit);
     // some of the bookings may have become tasks
-    if (isKnown) layout = layOut(round, deployment);
-    this.#layouts.set(deployment.id, layout);
+    if (isKnown) layout = layOut(round, stack);
+    this.#layouts.set(stack, layout);
     const ofOthers = layout.bookings.filter(({ demand }) => !demand.services.includes(name));
     return ofOthers.length > 0 ? assignBeside(round, ofOthers, tasks, limit) : assign(round, tasks, limit);
   }
 
   /** Forgets the layouts that did not expect these tasks to take room there. */
   #forgetOverrun(service: Service, assignments: TaskAssignment[], tasks: PendingTasks): void {
-    for (const [id, { nodeIds }] of this.#layouts) {
+    for (const [stack, { nodeIds }] of this.#layouts) {
       const isExpected = ({ taskId, nodeId }: TaskAssignment): boolean => {
         const task = tasks.get(taskId)!;
         return nodeId === "" || nodeIds.get(slotKey(service.spec.name, slotOf(service, task))) === nodeId;
       };
-      if (nodeIds.size > 0 && !assignments.every(isExpected)) this.#layouts.delete(id);
+      if (nodeIds.size > 0 && !assignments.every(isExpected)) this.#layouts.delete(stack);
     }
   }
 }
@@ -113,15 +110,15 @@ function isSameForPacking(a: Node | undefined, b: Node | undefined): boolean {
   return isDeepStrictEqual(facts(a), facts(b));
 }
 
-function layOut(round: RoundContext, deployment: Deployment): Layout {
-  const services = openServices(round.view, deployment);
+function layOut(round: RoundContext, stack: string): Layout {
+  const services = openServices(round.view, stack);
   const packingOf = (some: Service[]) => pack(round.usage, demandsOf(round, some), round.now);
   let { bookings, isComplete } = packingOf(services);
   // a job returns its room, so the others may fit although not all do at once
   if (!isComplete && services.some(isJob))
     ({ bookings } = packingOf(services.filter((each) => !isJob(each))));
   const nodeIds = new Map(bookings.flatMap(({ slots, info }) => slots.map((slot) => [slot, info.node.id])));
-  return { bookings, isComplete, nodeIds };
+  return { deploymentId: deploymentIdOf(round.view, stack), bookings, isComplete, nodeIds };
 }
 
 /** A layout knows neither affinities nor where the successors of old tasks go. Such tasks choose their nodes themselves. */
