@@ -1,5 +1,5 @@
 import type { Millis } from "@creel/shared";
-import { clusterLevel, RELEASED_ADDRESSES } from "@creel/shared/features";
+import { RELEASED_ADDRESSES, storedLevel } from "@creel/shared/features";
 import { AddressRelease } from "@creel/shared/gen/cluster/v1/addresses.ts";
 import type { VirtualIp } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { defineKind } from "@creel/shared/kind";
@@ -15,7 +15,7 @@ export const ADDRESS_RELEASES = defineKind("address-release", AddressRelease);
  * since removed tasks and services leave no other trace.
  */
 export function recordReleasedAddresses(tx: Transaction): void {
-  if (clusterLevel(tx.tables.cluster) < RELEASED_ADDRESSES.level) return;
+  if (storedLevel(tx.tables.cluster) < RELEASED_ADDRESSES.level) return;
   const releases = new Map<string, AddressRelease>();
   const release = (serviceId: string, { networkId, address }: VirtualIp, usedSince: Millis): void => {
     const id = `${tx.index} ${networkId} ${serviceId}`;
