@@ -16,6 +16,7 @@ import { filters, fitsSpec } from "./filters.ts";
 import { sizesIn } from "./needs.ts";
 import {
   commonNodes,
+  countOf,
   type DataNodes,
   type Requirements,
   type ResourceAmount,
@@ -180,8 +181,4 @@ function withAmounts(requirements: Requirements, amounts: ResourceAmount[]): Req
     amounts,
     maxReplicas: 0,
   };
-}
-
-export function countOf(amounts: ResourceAmount[], resource: string): number {
-  return amounts.reduce((sum, each) => sum + (each.resource === resource ? each.count : 0), 0);
 }

@@ -1,7 +1,9 @@
+import { changingStackOf } from "../../state/feature-state/planned-services.ts";
 import { type ChangeSet, isFinished, type StoreView } from "../../state/store/mod.ts";
 import { coversSuccessor, gapsOf, type HeldRoom, isSameRoom, roomHeldIn } from "./held-room.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { type Requirements, reservesAnything } from "./requirements.ts";
+import { rollbackRoomsOf } from "./rollback-room.ts";
 
 /** The part of the usage that holds change. */
 interface Nodes {
@@ -11,12 +13,14 @@ interface Nodes {
   reservedNode(taskId: string): NodeInfo | undefined;
 }
 
-/** Keeps the room that slots hold between two tasks taken on their nodes. */
+/** Keeps the room that slots hold between two tasks, or for a rollback, taken on their nodes. */
 export class Holds {
   readonly #nodes: Nodes;
-  /** For each service that has a gap. */
+  /** For each service that has a gap, or room for a rollback. */
   readonly #byService = new Map<string, Set<HeldRoom>>();
   readonly #bySuccessor = new Map<string, HeldRoom>();
+  /** By service. */
+  readonly #forRollback = new Map<string, HeldRoom[]>();
   /** The services of which a slot has given up its room since the last `sync`. */
   readonly #used = new Set<string>();
 
@@ -26,7 +30,7 @@ export class Holds {
 
   /** For nodes on which nothing is held yet. */
   rebuild(view: StoreView): void {
-    for (const each of [this.#byService, this.#bySuccessor, this.#used]) each.clear();
+    for (const each of [this.#byService, this.#bySuccessor, this.#forRollback, this.#used]) each.clear();
     for (const { id } of view.services()) this.#derive(view, id);
   }
 
@@ -50,6 +54,22 @@ export class Holds {
   /** Whether the task's slot holds room for it. */
   has(taskId: string): boolean {
     return this.#bySuccessor.has(taskId);
+  }
+
+  /** Calls `place` while the room for rollbacks is free of those services that would roll back together with this one. */
+  inRollbackRoom<T>(view: StoreView, serviceId: string, place: () => T): T {
+    if (this.#forRollback.size === 0) return place();
+    const groupOf = (id: string): string => {
+      const service = view.service(id);
+      const stack = service && changingStackOf(view, service);
+      return stack ? `stack ${stack}` : id;
+    };
+    const own = groupOf(serviceId);
+    const rooms = [...this.#forRollback].flatMap(([id, held]) => (groupOf(id) === own ? held : []));
+    for (const room of rooms) this.#nodes.take(room, -1);
+    const result = place();
+    for (const room of rooms) this.#nodes.take(room, 1);
+    return result;
   }
 
   /** Calls `place` while the room of the task's slot is free. The slot gives it up if the task gets a node. */
@@ -91,7 +111,18 @@ export class Holds {
       this.#nodes.take(room, 1);
       if (room.successor) this.#bySuccessor.set(room.successor.id, room);
     }
-    if (gaps.length > 0) this.#byService.set(serviceId, new Set(rooms));
+    const [earlier = [], forRollback] = [
+      this.#forRollback.get(serviceId),
+      service ? rollbackRoomsOf(view, service, rooms) : [],
+    ];
+    for (const room of earlier) this.#nodes.take(room, -1);
+    for (const room of forRollback) this.#nodes.take(room, 1);
+    hasLeftRoom ||= earlier.some(
+      (room, i) => !isSameRoom(room, forRollback[i]) || room.last.id !== forRollback[i]?.last.id,
+    );
+    if (forRollback.length > 0) this.#forRollback.set(serviceId, forRollback);
+    else this.#forRollback.delete(serviceId);
+    if (gaps.length + forRollback.length > 0) this.#byService.set(serviceId, new Set(rooms));
     else this.#byService.delete(serviceId);
     return hasLeftRoom;
   }

@@ -2,12 +2,13 @@
 // node, a search of limited length tries the other choices. Names decide only between demands that are equal.
 
 import type { Millis } from "@creel/shared";
-import { countOf, type Demand } from "./demands.ts";
+import type { Demand } from "./demands.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { byNeeds, sizesIn } from "./needs.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { poolKey } from "./pool.ts";
 import { Ranking } from "./ranking.ts";
+import { countOf } from "./requirements.ts";
 import type { Usage } from "./usage.ts";
 
 /** The effort of one search, in nodes that it examines. It then takes some tens of milliseconds. */

@@ -147,3 +147,7 @@ function pluginsOf(view: StoreView, { container, logDriver, networks }: TaskSpec
   }
   return [...plugins];
 }
+
+export function countOf(amounts: ResourceAmount[], resource: string): number {
+  return amounts.reduce((sum, each) => sum + (each.resource === resource ? each.count : 0), 0);
+}

@@ -87,7 +87,9 @@ export function scheduler(
         deferredUntil = Math.min(deferredUntil, until);
         continue;
       }
-      const batch = lookahead.assign(round, tasks, MAX_ASSIGNMENTS - assignments.length);
+      const batch = usage.holds.inRollbackRoom(view, group.serviceId, () =>
+        lookahead.assign(round, tasks, MAX_ASSIGNMENTS - assignments.length),
+      );
       for (const assignment of batch.assignments) assignments.push(assignment);
       if (!batch.complete) pending.putBack(group);
       if (assignments.length >= MAX_ASSIGNMENTS) break;

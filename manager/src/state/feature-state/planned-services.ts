@@ -1,7 +1,7 @@
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { contentOf, currentDeployment, isStepOver } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
-import type { StoreView } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 import { withKeptReplicas } from "./scaling-rule.ts";
 
 /** The services that the stack's current deployment has yet to create or update. Undefined if there is no such deployment. */
@@ -17,6 +17,13 @@ export function plannedServices(view: StoreView, stack: string | undefined): Ser
 /** Identifies the deployment that is changing the stack; undefined if there is none. */
 export function deploymentIdOf(view: StoreView, stack: string): string | undefined {
   return currentDeployment(view, stack)?.id;
+}
+
+/** The service's stack, if its current deployment changes the service. A failure of any service there may roll back all. */
+export function changingStackOf(view: StoreView, service: Service): string | undefined {
+  const stack = stackOf(service);
+  const steps = currentDeployment(view, stack)?.steps;
+  return steps?.some((step) => step.changes && step.service === service.spec.name) ? stack : undefined;
 }
 
 /** The services that the stack's current deployment changes and has not finished with, each with the spec that it gets. */
